@@ -64,13 +64,13 @@ func (l *LeaderDuties) HandleReport(from cluster.PeerID, report message.PeerRepo
 		session = 0 // then no deleted file is removed, because the list of this session is missing
 	}
 	l.peerReports[from] = repair.PeerSyncWatermarks{
-		Peer:    from,
-		Session: session,
-		Acked:   report.Acked,
-		Synced:  report.Synced,
-		Dropped: report.Confirmed,
-		Held:    slices.Clone(report.Held),
-		NoMount: !report.Mounted,
+		Peer:        from,
+		Session:     session,
+		Acked:       report.Acked,
+		Synced:      report.Synced,
+		Deleted:     report.Confirmed,
+		OpenOrphans: slices.Clone(report.Held),
+		NoMount:     !report.Mounted,
 	}
 }
 
@@ -100,7 +100,7 @@ func (l *LeaderDuties) RunRound(ctx context.Context, repairer *repair.Repairer, 
 	warn("locks of ended sessions are not freed", repairer.EndLocks(ctx, ended))
 }
 
-// Unseen implements repair.ClusterHooks.Unseen.
+// Unseen implements repair.ClusterHooks.FirstUnseen.
 func (l *LeaderDuties) Unseen() map[cluster.PeerID]uint64 {
 	unseen := map[cluster.PeerID]uint64{}
 	for id, m := range l.Store.Group.Status().Match {

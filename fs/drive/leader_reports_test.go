@@ -18,11 +18,11 @@ func TestRemovalsDoNotWaitForLongAbsentStorelessPeer(t *testing.T) {
 		if away {
 			p.Seen = cluster.Dead
 		}
-		reports := []repair.PeerSyncWatermarks{{Peer: p.ID, Session: 7, Acked: 5, Held: []meta.Ino{9}}}
+		reports := []repair.PeerSyncWatermarks{{Peer: p.ID, Session: 7, Acked: 5, OpenOrphans: []meta.Ino{9}}}
 		got := excuseStorelessPeers(reports, &cluster.View{Peers: []cluster.Peer{p}}, func(uint64) bool {
 			return awayForLong
 		})[0]
-		if excused := got.Acked > 5; excused != (noStore && away && awayForLong) || len(got.Held) != 1 {
+		if excused := got.Acked > 5; excused != (noStore && away && awayForLong) || len(got.OpenOrphans) != 1 {
 			t.Errorf("no store %v, away %v, for long %v: %+v", noStore, away, awayForLong, got)
 		}
 	}

@@ -68,7 +68,7 @@ func (rp *Repairer) CommitAll(ctx context.Context, plans []*CopyPlan) {
 	for _, p := range plans {
 		switch {
 		case p.Err != nil:
-		case p.Ino == meta.Striped || p.copiedReadableOnly || len(p.Next)+len(p.lostExtents) > 1:
+		case p.Ino == meta.Striped || p.copiedReadableOnly || len(p.NewExtents)+len(p.lostExtents) > 1:
 			single = append(single, p)
 		default:
 			bySession[p.Session] = append(bySession[p.Session], p)
@@ -116,7 +116,7 @@ func replacementOf(plans ...*CopyPlan) meta.ReplaceExtents {
 	op := meta.ReplaceExtents{Ino: plans[0].Ino}
 	for _, p := range plans {
 		op.Old = append(op.Old, p.Extent)
-		op.New = append(op.New, p.Next...)
+		op.New = append(op.New, p.NewExtents...)
 		op.New = append(op.New, p.lostExtents...)
 	}
 	slices.SortFunc(op.New, func(a, b extent.Extent) int { return cmp.Compare(a.Off, b.Off) })

@@ -51,7 +51,7 @@ func TestDrainOfSingleBlocksTakesFewOpsAndRequests(t *testing.T) {
 	r, ino := newSingleBlockRig(t, n)
 	dropCheck := r.newDropCheck()
 	holders := &countingHolders{rigHolders: rigHolders{r}}
-	dropCheck.Holders = holders
+	dropCheck.Stores = holders
 	r.electLeaderWith(dropCheck)
 	r.setMemberState(r.ids[1], cluster.Draining)
 
@@ -135,7 +135,7 @@ func (r *piecesRig) overwrite(block int) {
 func (r *piecesRig) restoreThrough(propose func(meta.ReplaceExtents) error) (restored, remaining int) {
 	opts := r.Options()
 	opts.Pool = r.recorder
-	opts.ProposeUnder = func(_ context.Context, _ uint64, op meta.Op) (meta.Result, error) {
+	opts.ProposeInSession = func(_ context.Context, _ uint64, op meta.Op) (meta.Result, error) {
 		return meta.Result{}, propose(op.(meta.ReplaceExtents))
 	}
 	restored, remaining, err := repair.New(opts).RestoreCopies(ctx)

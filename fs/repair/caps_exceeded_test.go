@@ -30,7 +30,7 @@ func TestDropCheckEventuallyAcceptsLargeLoss(t *testing.T) {
 	}
 
 	dropCheck := r.newDropCheck()
-	dropCheck.Confirm = time.Minute
+	dropCheck.ConfirmLossAfter = time.Minute
 	clocktest.Run(t, func(t *testing.T) {
 		for pass := range 8 {
 			pending = slices.DeleteFunc(pending, func(request *repair.DropRequest) bool {
@@ -40,7 +40,7 @@ func TestDropCheckEventuallyAcceptsLargeLoss(t *testing.T) {
 			if pass == 0 && len(pending) != 12 {
 				t.Fatal("a single finding was believed")
 			}
-			time.Sleep(dropCheck.Confirm)
+			time.Sleep(dropCheck.ConfirmLossAfter)
 		}
 	})
 	if len(pending) > 0 {

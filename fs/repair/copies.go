@@ -154,7 +154,7 @@ func (rp *Repairer) plansFor(v *meta.StateView, records []meta.UnderReplicated) 
 	for i, s := range records {
 		plans[i].UnderReplicated = s
 		if s.Ino != meta.Striped { // the map always has the whole shard
-			plans[i].Pieces, err = counts.Count(v, s)
+			plans[i].PieceCount, err = counts.Count(v, s)
 			if err != nil {
 				return nil, err
 			}
@@ -172,13 +172,13 @@ func (rp *Repairer) plansFor(v *meta.StateView, records []meta.UnderReplicated) 
 		// the copies are made.
 		if m.Seen == cluster.Dead {
 			deadPeers = append(deadPeers, m.ID)
-		} else if err := FindDropping(v, m.ID, byID); err != nil {
+		} else if err := FindPendingDeleters(v, m.ID, byID); err != nil {
 			return nil, err
 		}
 	}
 
 	for i := range plans {
-		plans[i].Dropping = append(plans[i].Dropping, deadPeers...)
+		plans[i].PendingDeleters = append(plans[i].PendingDeleters, deadPeers...)
 	}
 	return plans, nil
 }
@@ -220,7 +220,7 @@ func (rp *Repairer) RestoreBatch(ctx context.Context, plans []CopyPlan) (restore
 func (rp *Repairer) checkReplacements(ctx context.Context, plans []CopyPlan) {
 	rp.CheckDrops(ctx, len(plans), func(i int) (p *CopyPlan, list []*DropRequest) {
 		if p = &plans[i]; p.Ino == meta.Striped {
-			list = append(list, NewDropRequest(p.Extent, p.New...))
+			list = append(list, NewDropRequest(p.Extent, p.NewHolders...))
 		}
 		return p, list
 	})
@@ -249,7 +249,7 @@ func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, targets *s
 		return rp.rewritePiece(ctx, plan, owner, file)
 	}
 
-	if rp.opts.Gate.isBeingReclaimed(ctx, plan) {
+	if rp.opts.DropCheck.isBeingReclaimed(ctx, plan) {
 		return fault.New("raise", fault.Conflict, "a returned disk has a copy")
 	}
 	if current, err := v.Extents(plan.Ino, e.Off, 1); err == nil && len(current) == 1 &&
@@ -270,13 +270,13 @@ func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, targets *s
 		return err
 	}
 	holders := e.Location.Peers
-	policy := rp.opts.Pick(file.Layout, e.Location.Peers)
-	plan.New = rp.sharingPeers(policy, plan, shared)
-	missing := plan.missingReplicas() - len(plan.New)
+	policy := rp.opts.PolicyFor(file.Layout, e.Location.Peers)
+	plan.NewHolders = rp.sharingPeers(policy, plan, shared)
+	missing := plan.missingReplicas() - len(plan.NewHolders)
 	coversExtent := plan.CoversExtent(shared)
 
 	// A store accepts only whole extents, so a piece of one is written as a new extent.
-	if !coversExtent && len(plan.New) == 0 {
+	if !coversExtent && len(plan.NewHolders) == 0 {
 		return rp.rewritePiece(ctx, plan, owner, file)
 	}
 
@@ -285,9 +285,9 @@ func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, targets *s
 		// Leave out peers that have, or had, a part of the extent for other files, because a store accepts an extent
 		// only once.
 		picked, _, err = policy.Pick(rp.targetMembers(plan), missing, e.Span.Count,
-			slices.Concat(holders, PeersOf(shared), plan.Dropping, plan.useless))
+			slices.Concat(holders, PeersOf(shared), plan.PendingDeleters, plan.useless))
 		switch {
-		case err == nil || len(plan.New) > 0:
+		case err == nil || len(plan.NewHolders) > 0:
 		case len(shared) > 0:
 			return rp.rewritePiece(ctx, plan, owner, file)
 		default:
@@ -300,11 +300,11 @@ func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, targets *s
 			return err
 		}
 		if err = rp.opts.Pool.Copy(ctx, e.Span, owner, e.Location, to); err == nil {
-			plan.New = append(plan.New, to)
+			plan.NewHolders = append(plan.NewHolders, to)
 		}
 	}
 
-	if len(plan.New) == 0 { // err has the reason
+	if len(plan.NewHolders) == 0 { // err has the reason
 		if errors.Is(err, fault.Exist) { // an earlier try has left more of the extent there than the map shows
 			return rp.rewritePiece(ctx, plan, owner, file)
 		}
@@ -318,9 +318,9 @@ func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, targets *s
 func (rp *Repairer) addNewHolders(p *CopyPlan) {
 	e := p.Extent
 	members := rp.opts.Members()
-	e.Location.Peers = slices.DeleteFunc(slices.Concat(e.Location.Peers, p.New),
+	e.Location.Peers = slices.DeleteFunc(slices.Concat(e.Location.Peers, p.NewHolders),
 		func(id cluster.PeerID) bool { return members.Find(id) == nil })
-	p.Next = []extent.Extent{e}
+	p.NewExtents = []extent.Extent{e}
 }
 
 // sharingPeers returns peers that already hold the whole extent for another file. Their replicas only need to be added
@@ -365,7 +365,7 @@ func (rp *Repairer) rewritePiece(
 		}
 	} else {
 		var err error
-		picked, _, err = rp.opts.Pick(file.Layout, nil).Pick(rp.targetMembers(plan), plan.Want, e.Span.Count, nil)
+		picked, _, err = rp.opts.PolicyFor(file.Layout, nil).Pick(rp.targetMembers(plan), plan.Want, e.Span.Count, nil)
 		if err != nil {
 			return err
 		}
@@ -396,7 +396,7 @@ func (rp *Repairer) rewritePiece(
 
 	// If a stripe has lost blocks for good, its other blocks are still saved.
 	if rp.mayBeDamage(e, err) && e.Location.IsStriped() {
-		lost, err = rp.opts.Gate.readSurvivingBlocks(ctx, e, data)
+		lost, err = rp.opts.DropCheck.readSurvivingBlocks(ctx, e, data)
 	}
 	if err != nil {
 		return err
@@ -425,13 +425,13 @@ func (rp *Repairer) checkRewrite(p *CopyPlan, layout placement.Layout) error {
 	p.farHolders = placement.RedundancyCheckerFor(members).FarAmong(p.Goal, holders)
 	if !p.farTarget.IsZero() {
 		p.farHolders = append(p.farHolders, p.farTarget)
-		picked, _, _ := rp.opts.Pick(layout, nil).Pick(members, p.Want, blocks, nil)
+		picked, _, _ := rp.opts.PolicyFor(layout, nil).Pick(members, p.Want, blocks, nil)
 		if !rp.isSafer(p, append(picked, p.farHolders...)) {
 			return fault.New("raise", fault.Unreachable, "fewer peers are available than it has now")
 		}
 		return rp.checkFarRoom(p.farHolders, blocks)
 	}
-	if _, _, err := rp.opts.Pick(layout, holders).Pick(members, 1, blocks,
+	if _, _, err := rp.opts.PolicyFor(layout, holders).Pick(members, 1, blocks,
 		slices.Concat(holders, p.useless)); err != nil {
 		return err // there are only the peers that have it
 	}
@@ -462,7 +462,7 @@ func (rp *Repairer) writePart(
 
 	pieces, err := write(ctx, data, owner, file.Layout)
 	if err == nil {
-		err = rp.CopyFar(ctx, pieces, owner, p.farHolders)
+		err = rp.CopyOffsite(ctx, pieces, owner, p.farHolders)
 	}
 	if err != nil {
 		return err

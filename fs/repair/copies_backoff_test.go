@@ -19,15 +19,15 @@ func testRepairBacksOffWhilePeersAreFull(t *testing.T) {
 	r.addMember()
 	slowView := func() (*meta.StateView, error) { time.Sleep(time.Second); return r.newestView() }
 	jobs := repair.NewJobs(repair.New(repair.Options{
-		Session:      1,
-		View:         slowView,
-		Propose:      r.propose,
-		ProposeUnder: r.proposeUnder,
-		Recall:       r.recall,
-		Members:      r.pool.View,
-		Pool:         r.pool,
-		Pick:         r.pool.Policy,
-		Gate:         r.newDropCheck(),
+		Session:          1,
+		View:             slowView,
+		Propose:          r.propose,
+		ProposeInSession: r.proposeUnder,
+		Recall:           r.recall,
+		Members:          r.pool.View,
+		Pool:             r.pool,
+		PolicyFor:        r.pool.Policy,
+		DropCheck:        r.newDropCheck(),
 	}), repair.ClusterHooks{})
 
 	for _, step := range []struct {

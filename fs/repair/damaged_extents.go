@@ -46,10 +46,10 @@ func (rp *Repairer) copyReadableBlocks(ctx context.Context, p *CopyPlan, to clus
 	if !hasHolder && len(peers) < max(1, int(e.Location.Data)) {
 		return fault.New("raise", fault.Damaged, "no member holds %v", e.Span.Extent)
 	}
-	if err := rp.opts.Gate.checkAllDisks(ctx, peers); err != nil {
+	if err := rp.opts.DropCheck.checkAllDisks(ctx, peers); err != nil {
 		return err
 	}
-	return rp.opts.Gate.Holders.Adopt(ctx, to, meta.InodeExtentPair{Ino: p.Ino, Extent: p.Extent})
+	return rp.opts.DropCheck.Stores.Adopt(ctx, to, meta.InodeExtentPair{Ino: p.Ino, Extent: p.Extent})
 }
 
 // restoreDamagedPiece gives a damaged piece one more replica.
@@ -65,8 +65,8 @@ func (rp *Repairer) restoreDamagedPiece(ctx context.Context, p *CopyPlan) error 
 	}
 
 	holders := p.Extent.Location.Peers
-	picked, _, err := rp.opts.Pick(file.Layout, holders).Pick(rp.targetMembers(p), 1, p.Extent.Span.Count,
-		slices.Concat(holders, p.Dropping, p.useless))
+	picked, _, err := rp.opts.PolicyFor(file.Layout, holders).Pick(rp.targetMembers(p), 1, p.Extent.Span.Count,
+		slices.Concat(holders, p.PendingDeleters, p.useless))
 	if !p.farTarget.IsZero() {
 		picked = []cluster.PeerID{p.farTarget}
 		err = nil
@@ -76,7 +76,7 @@ func (rp *Repairer) restoreDamagedPiece(ctx context.Context, p *CopyPlan) error 
 		err = rp.copyReadableBlocks(ctx, p, picked[0])
 	}
 	if err == nil {
-		p.New = picked
+		p.NewHolders = picked
 		p.copiedReadableOnly = true
 		rp.addNewHolders(p)
 	}
@@ -124,7 +124,7 @@ func (rep *LocalReplicaRepairer) splitAtGaps(
 		if l.IsStriped() {
 			id = placement.ShardOf(id, i)
 		}
-		if good, err := rep.Intact(ctx, p, id); err == nil { // otherwise the next try asks again
+		if good, err := rep.IntactBlocks(ctx, p, id); err == nil { // otherwise the next try asks again
 			gaps = append(gaps, meta.PeerBlocks{Peer: p, Blocks: blocksToMend(whole.Minus(good), e)})
 		}
 	}

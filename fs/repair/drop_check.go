@@ -33,14 +33,14 @@ type PeerStores interface {
 // ReplicaDropSafetyCheck decides whether copies may be given up. The maps cannot tell that, because rot is unknown
 // until it is read. It is safe for concurrent use.
 type ReplicaDropSafetyCheck struct {
-	Holders PeerStores
+	Stores  PeerStores
 	Pool    BlockDataPlane
 	Members func() cluster.View
 	// Indexed returns the blocks of an extent in a peer's index, or none if it does not answer. It may be nil.
-	Indexed func(context.Context, cluster.PeerID, blockstore.ID) blockset.Set
+	IndexedBlocks func(context.Context, cluster.PeerID, blockstore.ID) blockset.Set
 	// Confirm is the least time between two findings that a block is bad everywhere, before they are believed. A disk
 	// that has just been unplugged seems rotten until its peer has noticed the failure.
-	Confirm time.Duration
+	ConfirmLossAfter time.Duration
 
 	mu     sync.Mutex
 	losses suspectedLosses
@@ -49,14 +49,14 @@ type ReplicaDropSafetyCheck struct {
 // DropRequest is the wish to give up some copies of a piece or a shard.
 type DropRequest struct {
 	Extent extent.Extent
-	Going  []cluster.PeerID
-	Stay   []cluster.PeerID // of a shard: a peer with the same shard, or else peers with other shards of its stripe
+	Drop   []cluster.PeerID
+	Keep   []cluster.PeerID // of a shard: a peer with the same shard, or else peers with other shards of its stripe
 	Err    error            // why the copies must be kept; fault.Busy if a remaining copy is bad, and can be healed
 }
 
 // NewDropRequest returns the request to drop all holders of e but those that stay.
 func NewDropRequest(e extent.Extent, stay ...cluster.PeerID) *DropRequest {
-	return &DropRequest{Extent: e, Going: Without(e.Holders(), stay), Stay: stay}
+	return &DropRequest{Extent: e, Drop: Without(e.Holders(), stay), Keep: stay}
 }
 
 // AvailablePeers returns those of the peers that can be asked now, and do not leave.
@@ -84,7 +84,7 @@ func (r *DropRequest) bytesRead() int64 {
 // hasEnoughRemaining reports whether the data can be read from the peers that stay, if their copies are good.
 func (r *DropRequest) hasEnoughRemaining() bool {
 	same := func(p cluster.PeerID) bool { return r.extentHeldBy(p).Span == r.Extent.Span }
-	return slices.ContainsFunc(r.Stay, same) || len(r.Stay) >= max(1, int(r.Extent.Location.Data))
+	return slices.ContainsFunc(r.Keep, same) || len(r.Keep) >= max(1, int(r.Extent.Location.Data))
 }
 
 // Check makes the holders that stay verify and sync their copies, and sets Err of each request. It is nil if each of
@@ -101,7 +101,7 @@ func (d *ReplicaDropSafetyCheck) Check(ctx context.Context, list ...*DropRequest
 	var peers []cluster.PeerID
 	for _, r := range list {
 		if r.Err == nil {
-			peers = append(peers, Without(r.Stay, peers)...)
+			peers = append(peers, Without(r.Keep, peers)...)
 		}
 	}
 
@@ -112,7 +112,7 @@ func (d *ReplicaDropSafetyCheck) Check(ctx context.Context, list ...*DropRequest
 		}
 		err = fault.New("verify", fault.Unreachable, "%s could not sync its copies", d.peerName(peers[i]))
 		for _, r := range list {
-			if r.Err == nil && slices.Contains(r.Stay, peers[i]) {
+			if r.Err == nil && slices.Contains(r.Keep, peers[i]) {
 				r.Err = err
 			}
 		}
@@ -151,7 +151,7 @@ func (c *dropCheckRound) askAboutSmallExtents(ctx context.Context, list []*DropR
 		if r.bytesRead() > smallExtentBytes || !r.hasEnoughRemaining() {
 			continue
 		}
-		for _, p := range r.Stay {
+		for _, p := range r.Keep {
 			if id := r.extentHeldBy(p).Span.Extent; !listed[replica{p, id}] {
 				listed[replica{p, id}] = true
 				idsByPeer[p] = append(idsByPeer[p], id)
@@ -162,7 +162,7 @@ func (c *dropCheckRound) askAboutSmallExtents(ctx context.Context, list []*DropR
 	var asking sync.WaitGroup
 	for p, ids := range idsByPeer {
 		asking.Go(func() {
-			if good, err := c.Holders.IntactBlocksOfMany(ctx, p, ids); err != nil {
+			if good, err := c.Stores.IntactBlocksOfMany(ctx, p, ids); err != nil {
 				_ = c.giveUpPeer(p, err) // badBlocks returns it
 			} else {
 				c.answersOfMany.Store(p, good)
@@ -195,7 +195,7 @@ func (c *dropCheckRound) intactBlocks(ctx context.Context, p cluster.PeerID, id 
 	entry, asked := c.answers.LoadOrStore([2]any{p, id}, &answer{ready: make(chan struct{})})
 	a := entry.(*answer)
 	if !asked {
-		a.good, a.err = c.Holders.IntactBlocks(ctx, p, id)
+		a.good, a.err = c.Stores.IntactBlocks(ctx, p, id)
 		close(a.ready)
 	}
 	<-a.ready
@@ -215,7 +215,7 @@ func (c *dropCheckRound) badBlocks(ctx context.Context, p cluster.PeerID, e exte
 	}
 	bad := blocksOf(e).Minus(good)
 	if len(bad) > 0 {
-		c.Holders.SuspectAt(p, id)
+		c.Stores.SuspectAt(p, id)
 	}
 	return bad, nil
 }
@@ -227,7 +227,7 @@ func (c *dropCheckRound) checkRequest(ctx context.Context, r *DropRequest) error
 
 	var bad blockset.Set // in some remaining copy
 	var badCopyErr error
-	for _, p := range r.Stay {
+	for _, p := range r.Keep {
 		peerBadBlocks, err := c.badBlocks(ctx, p, r.extentHeldBy(p))
 		if err != nil {
 			return err
@@ -242,7 +242,7 @@ func (c *dropCheckRound) checkRequest(ctx context.Context, r *DropRequest) error
 		c.confirmLoss(r.Extent.Span, nil, false)
 		return nil
 	}
-	if len(r.Going) == 0 { // new extents replace others that could be read
+	if len(r.Drop) == 0 { // new extents replace others that could be read
 		return badCopyErr
 	}
 
@@ -258,7 +258,7 @@ func (c *dropCheckRound) checkRequest(ctx context.Context, r *DropRequest) error
 func (c *dropCheckRound) isBadEverywhere(ctx context.Context, r *DropRequest, bad blockset.Set) (bool, error) {
 	members := c.Members()
 	e, _ := withoutRemoved(r.Extent, members)
-	peers := slices.DeleteFunc(slices.Concat(r.Going, r.Stay),
+	peers := slices.DeleteFunc(slices.Concat(r.Drop, r.Keep),
 		func(p cluster.PeerID) bool { return members.Find(p) == nil })
 	for _, p := range peers {
 		if lacks, err := c.badBlocks(ctx, p, r.extentHeldBy(p)); err != nil || len(bad.Minus(lacks)) > 0 {
@@ -284,7 +284,7 @@ func (c *dropCheckRound) isBadEverywhere(ctx context.Context, r *DropRequest, ba
 
 func (d *ReplicaDropSafetyCheck) checkAllDisks(ctx context.Context, peers []cluster.PeerID) error {
 	for _, p := range peers {
-		if err := d.Holders.CheckAllDisks(ctx, p); err != nil {
+		if err := d.Stores.CheckAllDisks(ctx, p); err != nil {
 			return err
 		}
 	}
@@ -299,7 +299,7 @@ func (d *ReplicaDropSafetyCheck) confirmLoss(s blockstore.Span, bad blockset.Set
 		d.losses.forget(s)
 		return false
 	}
-	return d.losses.confirm(s, bad.Len(), d.Confirm)
+	return d.losses.confirm(s, bad.Len(), d.ConfirmLossAfter)
 }
 
 // dropBatchSize returns the number of requests for the next call of Check.

@@ -24,7 +24,7 @@ import (
 )
 
 func (r *repairRig) newDropCheck() *repair.ReplicaDropSafetyCheck {
-	return &repair.ReplicaDropSafetyCheck{Holders: rigHolders{r}, Pool: r.pool, Members: r.clusterView}
+	return &repair.ReplicaDropSafetyCheck{Stores: rigHolders{r}, Pool: r.pool, Members: r.clusterView}
 }
 
 // rigHolders gives the drop check access to the stores of a rig. It ignores suspects.
@@ -78,10 +78,10 @@ func (h rigHolders) Adopt(ctx context.Context, p cluster.PeerID, k meta.InodeExt
 		return err
 	}
 	return (&repair.LocalReplicaRepairer{
-		Self:   p,
-		Store:  h.storeOf(p),
-		Read:   h.pool.ReadStored,
-		Intact: h.IntactBlocks,
+		Self:         p,
+		Store:        h.storeOf(p),
+		Read:         h.pool.ReadStored,
+		IntactBlocks: h.IntactBlocks,
 	}).Adopt(ctx, k)
 }
 
@@ -102,10 +102,10 @@ func TestDropCheckAcceptsOnlyConfirmedDamage(t *testing.T) {
 		"the same block":          {2, func(*repairRig, *repair.ReplicaDropSafetyCheck) {}, true},
 		"another in the same run": {3, func(*repairRig, *repair.ReplicaDropSafetyCheck) {}, false},
 		"found only once": {2, func(_ *repairRig, dropCheck *repair.ReplicaDropSafetyCheck) {
-			dropCheck.Confirm = time.Hour
+			dropCheck.ConfirmLossAfter = time.Hour
 		}, false},
 		"a disk is away": {2, func(r *repairRig, dropCheck *repair.ReplicaDropSafetyCheck) {
-			dropCheck.Holders = missingDiskHolders{rigHolders{r}}
+			dropCheck.Stores = missingDiskHolders{rigHolders{r}}
 		}, false},
 		"the holder is away": {2, func(r *repairRig, _ *repair.ReplicaDropSafetyCheck) {
 			r.setAway(true, r.ids[1])
@@ -163,7 +163,7 @@ func TestDamagedPackLeavesADrainedPeer(t *testing.T) {
 		before := countReadable()
 		r.addMember()
 		// The daemon asks other peers about suspects in the same way.
-		r.detectors[1].Elsewhere = func(ctx context.Context, e extent.Extent) bool {
+		r.detectors[1].ExistsElsewhere = func(ctx context.Context, e extent.Extent) bool {
 			return r.pool.Verify(ctx, e.Span, e.Location, r.ids[0]) == nil
 		}
 
@@ -216,8 +216,8 @@ func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 		}
 
 		pruner := repair.OutdatedCopyPruner{
-			Gate: r.newDropCheck(),
-			Latest: func(context.Context) (*meta.StateView, error) {
+			DropCheck: r.newDropCheck(),
+			LatestView: func(context.Context) (*meta.StateView, error) {
 				return r.newestView()
 			},
 			ReturnedReplicaRegistrar: repair.ReturnedReplicaRegistrar{
@@ -250,14 +250,14 @@ func TestCleanDropCheckClearsEarlierDamageFinding(t *testing.T) {
 	r.stores[1].Rot(e.Span.Extent, 2)
 
 	clocktest.Run(t, func(t *testing.T) {
-		dropCheck.Confirm = time.Minute
+		dropCheck.ConfirmLossAfter = time.Minute
 		for i, keptPeer := range []int{0, 2, 0} {
-			request := &repair.DropRequest{Extent: e, Going: r.ids[1:2], Stay: r.ids[keptPeer : keptPeer+1]}
+			request := &repair.DropRequest{Extent: e, Drop: r.ids[1:2], Keep: r.ids[keptPeer : keptPeer+1]}
 			dropCheck.Check(ctx, request)
 			if (request.Err == nil) != (keptPeer == 2) {
 				t.Errorf("check %d: %v", i, request.Err)
 			}
-			time.Sleep(dropCheck.Confirm)
+			time.Sleep(dropCheck.ConfirmLossAfter)
 		}
 	})
 }
@@ -298,9 +298,11 @@ func TestDamagedStripeBecomesReplicas(t *testing.T) {
 		before := r.unreadableOffsets(ino, data)
 		r.setMemberState(r.ids[2], cluster.Draining)
 		for name, change := range map[string]func(*repair.ReplicaDropSafetyCheck){
-			"found only once": func(dropCheck *repair.ReplicaDropSafetyCheck) { dropCheck.Confirm = time.Hour },
+			"found only once": func(dropCheck *repair.ReplicaDropSafetyCheck) {
+				dropCheck.ConfirmLossAfter = time.Hour
+			},
 			"a disk is away": func(dropCheck *repair.ReplicaDropSafetyCheck) {
-				dropCheck.Holders = missingDiskHolders{rigHolders{r}}
+				dropCheck.Stores = missingDiskHolders{rigHolders{r}}
 			},
 			"a holder is away": func(*repair.ReplicaDropSafetyCheck) { r.setAway(true, r.ids[2]) },
 		} {
@@ -314,7 +316,7 @@ func TestDamagedStripeBecomesReplicas(t *testing.T) {
 		}
 
 		for _, detector := range r.detectors {
-			detector.Elsewhere = func(ctx context.Context, e extent.Extent) bool {
+			detector.ExistsElsewhere = func(ctx context.Context, e extent.Extent) bool {
 				return r.pool.Read(ctx, e.Span, e.Location, make([]byte, e.Span.Bytes())) == nil
 			}
 		}
@@ -346,10 +348,10 @@ func TestCopyAtRiskOfPowerCutCannotReplaceAnother(t *testing.T) {
 	}
 
 	healer := repair.LocalReplicaRepairer{
-		Self:   r.ids[0],
-		Store:  syncFailingStore{r.stores[0]},
-		Read:   r.pool.ReadStored,
-		Intact: rigHolders{r}.IntactBlocks,
+		Self:         r.ids[0],
+		Store:        syncFailingStore{r.stores[0]},
+		Read:         r.pool.ReadStored,
+		IntactBlocks: rigHolders{r}.IntactBlocks,
 	}
 	if err := healer.Adopt(ctx, meta.InodeExtentPair{Ino: ino, Extent: e}); !errors.Is(err, fault.ReadOnly) {
 		t.Errorf("the adoption: %v", err)

@@ -56,25 +56,25 @@ type LocalReplicaRepairer struct {
 	Members func() cluster.View
 
 	// Latest returns a view that is at least as new as the call.
-	Latest func(ctx context.Context) (*meta.StateView, error)
+	LatestView func(ctx context.Context) (*meta.StateView, error)
 	// Read reads blocks from other replicas as the stores have them, see pool.ReadStored.
 	Read    func(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 	// Intact is PeerStores.IntactBlocks.
-	Intact func(context.Context, cluster.PeerID, blockstore.ID) (blockset.Set, error)
+	IntactBlocks func(context.Context, cluster.PeerID, blockstore.ID) (blockset.Set, error)
 	// MoveShard rebuilds a shard on another peer, see Repairer.MoveShard.
 	MoveShard func(context.Context, extent.Extent) error
 	// Elsewhere and Survey are those of MissingReplicaDetector, which deals with a large loss if other peers have the
 	// extents. Both may be nil.
-	Elsewhere func(context.Context, extent.Extent) bool
-	Survey    func()
+	ExistsElsewhere func(context.Context, extent.Extent) bool
+	RequestSurvey   func()
 
 	Log   *slog.Logger                         // nil discards
 	Now   func() time.Time                     // nil: time.Now
 	After func(time.Duration) <-chan time.Time // nil: time.After
 	// Told is called once when a replica is found bad, once when it is healed, and once when some of its blocks have no
 	// good replica left. Of the overflow, it hears only of newly found rot. It may be nil.
-	Told func(BadReplicaEvent)
+	OnEvent func(BadReplicaEvent)
 
 	viewMu   sync.Mutex // held while a view is read; never together with mu
 	mu       sync.Mutex
@@ -328,7 +328,7 @@ func (rep *LocalReplicaRepairer) healSuspects(
 		}
 	})
 
-	v, err := rep.Latest(ctx) // after the check: the extents that this view names cannot have been dropped before it
+	v, err := rep.LatestView(ctx) // after the check: the extents that this view names cannot have been dropped before it
 	if err != nil {
 		return err
 	}

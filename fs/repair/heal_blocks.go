@@ -390,7 +390,7 @@ func fetchRun(
 // deleteFreedBlocks deletes blocks that were healed although they had been freed meanwhile. Nobody else would delete
 // them again.
 func (rep *LocalReplicaRepairer) deleteFreedBlocks(ctx context.Context, s *suspectExtent, set blockset.Set) error {
-	v, err := rep.Latest(ctx)
+	v, err := rep.LatestView(ctx)
 	if err != nil {
 		return err
 	}

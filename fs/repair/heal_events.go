@@ -158,7 +158,7 @@ func (rep *LocalReplicaRepairer) emitFinding(
 		rep.Log.Log(context.Background(), level, "replica: "+string(state),
 			"ino", f.Ino, "extent", f.Extent, "offset", f.Off, "blocks", f.Blocks)
 	}
-	if rep.Told != nil {
-		rep.Told(f)
+	if rep.OnEvent != nil {
+		rep.OnEvent(f)
 	}
 }

@@ -25,14 +25,14 @@ func (rep *LocalReplicaRepairer) isRebuildUseless(ctx context.Context, e extent.
 	rep.mu.Lock()
 	full := now.Before(rep.fullUntil)
 	rep.mu.Unlock()
-	if !full || !e.Location.IsStriped() || rep.Elsewhere == nil {
+	if !full || !e.Location.IsStriped() || rep.ExistsElsewhere == nil {
 		return false
 	}
 
 	needed := e.Location.Data
 	for i := 0; i < len(e.Location.Peers) && needed > 0; i++ {
 		e.Span.Extent = placement.ShardOf(e.Span.Extent, i)
-		if rep.Elsewhere(ctx, e) {
+		if rep.ExistsElsewhere(ctx, e) {
 			needed--
 		}
 	}

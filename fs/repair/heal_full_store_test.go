@@ -25,8 +25,8 @@ func TestShardsWithoutRoomAreNotFetched(t *testing.T) {
 		reads.Add(1)
 		return r.pool.ReadStored(ctx, s, l, p)
 	}
-	healer.Elsewhere = func(ctx context.Context, e extent.Extent) bool {
-		intact, _ := healer.Intact(ctx, e.Holders()[0], e.Span.Extent)
+	healer.ExistsElsewhere = func(ctx context.Context, e extent.Extent) bool {
+		intact, _ := healer.IntactBlocks(ctx, e.Holders()[0], e.Span.Extent)
 		return intact.Len() > 0
 	}
 

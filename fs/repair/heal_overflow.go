@@ -163,7 +163,7 @@ func (rep *LocalReplicaRepairer) advanceRecount(ctx context.Context, w *overflow
 
 // queueMarked makes suspects of the marked extents among the next records.
 func (rep *LocalReplicaRepairer) queueMarked(ctx context.Context, w *overflowHealPass) error {
-	v, err := rep.Latest(ctx)
+	v, err := rep.LatestView(ctx)
 	if err != nil {
 		return err
 	}
@@ -224,7 +224,7 @@ func (rep *LocalReplicaRepairer) filterMarked(
 			return
 		}
 		lacking := len(blocksOf(e).Minus(live)) > 0
-		heldElsewhere[i] = lacking && len(e.Holders()) > 1 && rep.Elsewhere != nil && rep.Elsewhere(ctx, e)
+		heldElsewhere[i] = lacking && len(e.Holders()) > 1 && rep.ExistsElsewhere != nil && rep.ExistsElsewhere(ctx, e)
 		if !lacking || heldElsewhere[i] {
 			list[i] = nil
 		}
@@ -276,7 +276,7 @@ func (rep *LocalReplicaRepairer) recordRecountOutcome(w *overflowHealPass, s *su
 
 func (rep *LocalReplicaRepairer) endRecount(w *overflowHealPass) {
 	if w.needsSurvey {
-		rep.Survey() // before the counts fall
+		rep.RequestSurvey() // before the counts fall
 	}
 
 	now := rep.now()

@@ -55,17 +55,21 @@ func newHealer(r *repairRig, peer int) *healerFixture {
 		wakeups: make(chan chan time.Time),
 	}
 	healer.LocalReplicaRepairer = &repair.LocalReplicaRepairer{
-		Self:      r.ids[peer],
-		Store:     healer.store,
-		Propose:   r.propose,
-		Read:      r.pool.ReadStored,
-		MoveShard: r.MoveShard,
-		Intact:    rigHolders{r}.IntactBlocks,
-		Members:   r.clusterView,
-		Latest:    func(context.Context) (*meta.StateView, error) { return r.newestView() },
-		Now:       func() time.Time { healer.mu.Lock(); defer healer.mu.Unlock(); return healer.now },
-		After:     func(time.Duration) <-chan time.Time { c := make(chan time.Time, 1); healer.wakeups <- c; return c },
-		Told: func(event repair.BadReplicaEvent) {
+		Self:         r.ids[peer],
+		Store:        healer.store,
+		Propose:      r.propose,
+		Read:         r.pool.ReadStored,
+		MoveShard:    r.MoveShard,
+		IntactBlocks: rigHolders{r}.IntactBlocks,
+		Members:      r.clusterView,
+		LatestView:   func(context.Context) (*meta.StateView, error) { return r.newestView() },
+		Now:          func() time.Time { healer.mu.Lock(); defer healer.mu.Unlock(); return healer.now },
+		After: func(time.Duration) <-chan time.Time {
+			c := make(chan time.Time, 1)
+			healer.wakeups <- c
+			return c
+		},
+		OnEvent: func(event repair.BadReplicaEvent) {
 			healer.mu.Lock()
 			defer healer.mu.Unlock()
 			healer.events = append(healer.events, event)

@@ -197,13 +197,13 @@ func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 
 	repairer := repair.New(opts)
 	r.machine.Subscribe(repair.UnlinkedInodeWatcher{Repairer: repairer, Leading: func() bool { return true }})
-	absent := []repair.AbsentSession{{Session: 7, Unseen: firstUnseenIndex}}
+	absent := []repair.AbsentSession{{Session: 7, FirstUnseen: firstUnseenIndex}}
 	absentReport := repair.PeerSyncWatermarks{Session: 7, Acked: firstUnseenIndex - 1}
 
 	requireOrphansAfterPasses := func(what string, wantOrphans int, held ...meta.Ino) {
 		t.Helper()
 		for range 3 {
-			reports := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.logIndex(), Held: held}, absentReport}
+			reports := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.logIndex(), OpenOrphans: held}, absentReport}
 			if err := repairer.ReapOrphans(ctx, reports, []uint64{1, 7}, absent...); err != nil && proposeErr == nil {
 				t.Fatal(err)
 			}

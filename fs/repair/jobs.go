@@ -15,23 +15,23 @@ import (
 
 // ClusterHooks tells the jobs of this package and of package rewrite about the cluster.
 type ClusterHooks struct {
-	Roster  func() cluster.View       // the members, without what the pool has learned about them
-	Safety  func() meta.SafetySummary // zero while the state cannot be read
-	Cramped func() bool               // the disks of the metadata are so full that new names are refused
-	Event   func(kind, text string, pairs ...any)
-	Record  func(context.Context, state.ClusterFactOp) ([]byte, error)
+	Roster       func() cluster.View       // the members, without what the pool has learned about them
+	Safety       func() meta.SafetySummary // zero while the state cannot be read
+	MetadataFull func() bool               // the disks of the metadata are so full that new names are refused
+	Event        func(kind, text string, pairs ...any)
+	ProposeFact  func(context.Context, state.ClusterFactOp) ([]byte, error)
 
-	TrashSize *trash.SizeEstimator
-	Gain      trash.FreedSpaceEstimator
+	TrashSize     *trash.SizeEstimator
+	FreeableSpace trash.FreedSpaceEstimator
 
-	Sessions func() ([]state.Session, error)
-	Reports  func() []PeerSyncWatermarks      // the peers' latest reports in this term
-	Unseen   func() map[cluster.PeerID]uint64 // AbsentSession.Unseen of each member; 0 if it is not absent
+	Sessions    func() ([]state.Session, error)
+	Reports     func() []PeerSyncWatermarks      // the peers' latest reports in this term
+	FirstUnseen func() map[cluster.PeerID]uint64 // AbsentSession.Unseen of each member; 0 if it is not absent
 
 	AskForReports func(index uint64) // raft.Group.RequestReports
 
-	Hold   func(context.Context, func() error) (missed []string, err error)         // drive.ClusterFlusher.Hold
-	Logged func(context.Context, uint64, func([]cluster.PeerID) bool) (bool, error) // drive.LogReplicaWaiter.Await
+	WithMountsFlushed func(context.Context, func() error) (missed []string, err error)         // drive.ClusterFlusher.Hold
+	AwaitLogReplicas  func(context.Context, uint64, func([]cluster.PeerID) bool) (bool, error) // drive.LogReplicaWaiter.Await
 }
 
 // Jobs is the background work of a Repairer.
@@ -40,7 +40,7 @@ type Jobs struct {
 	// progress of the repair, whoever leads.
 	Progress job.ProgressMeter
 	Trash    trash.LateWriteCandidates // must be subscribed to the state
-	Late     FarBacklogs               // likewise
+	Offsite  OffsiteBacklogs           // likewise
 
 	repairer  *Repairer
 	hooks     ClusterHooks

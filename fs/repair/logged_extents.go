@@ -137,14 +137,14 @@ func (j *Jobs) loggedJob() job.Job {
 		Every:   10 * time.Second,
 		Failure: "logged extents still wait for former members",
 		Step: func(ctx context.Context) (job.StepResult, error) {
-			return job.Done, j.repairer.ExcuseFormerPeers(ctx)
+			return job.Done, j.repairer.StopWaitingForFormerPeers(ctx)
 		},
 	}
 }
 
 // ExcuseFormerPeers stops waiting for removed and lost peers to store logged extents. But if no peer has stored an
 // extent, the state may have its only copy, and keeps it for as long as a file uses it.
-func (rp *Repairer) ExcuseFormerPeers(ctx context.Context) error {
+func (rp *Repairer) StopWaitingForFormerPeers(ctx context.Context) error {
 	excused, err := rp.excusedExtents()
 	for p, ids := range excused {
 		err = errors.Join(err, confirmStored(ctx, rp.opts.Propose, p, ids))

@@ -126,7 +126,7 @@ func TestLoggedExtentOutlivesItsPeers(t *testing.T) {
 	r, ino, data, holders := newLoggedExtentRig(t)
 	r.removeMember(holders[0])
 	r.removeMember(holders[1])
-	if err := r.ExcuseFormerPeers(ctx); err != nil {
+	if err := r.StopWaitingForFormerPeers(ctx); err != nil {
 		t.Fatal(err)
 	}
 
@@ -139,7 +139,7 @@ func TestLoggedExtentOutlivesItsPeers(t *testing.T) {
 
 	r.mustWrite(ino, 0, testBlocks(11, 2))
 	r.runUntilIdle()
-	if err := r.ExcuseFormerPeers(ctx); err != nil || len(r.loggedExtents()) != 0 {
+	if err := r.StopWaitingForFormerPeers(ctx); err != nil || len(r.loggedExtents()) != 0 {
 		t.Errorf("%d extents are logged that no file uses, %v", len(r.loggedExtents()), err)
 	}
 }
@@ -170,7 +170,7 @@ func TestLoggedExtentMovesOffFullPeer(t *testing.T) {
 	}
 
 	r.removeMember(holders[0])
-	if err := r.ExcuseFormerPeers(ctx); err != nil || len(r.loggedExtents()) != 0 {
+	if err := r.StopWaitingForFormerPeers(ctx); err != nil || len(r.loggedExtents()) != 0 {
 		t.Errorf("%d extents wait for a removed peer, %v", len(r.loggedExtents()), err)
 	}
 	r.checkStoresMatchMaps(ino)

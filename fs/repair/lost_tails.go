@@ -16,12 +16,12 @@ import (
 // LostFileTailChecker does a peer's part in mending the files whose unsynced ends a power cut has taken; see
 // meta.PowerCutTailCheck. All fields are required.
 type LostFileTailChecker struct {
-	Self    cluster.PeerID
-	View    func() (*meta.StateView, error)
-	Store   IndexedStore
-	Whole   func() bool // no disk is away or unreadable, so an extent that Store lacks will not come back
-	Propose func(context.Context, meta.Op) (meta.Result, error)
-	Recall  func(ctx context.Context, session uint64, ino meta.Ino) error
+	Self             cluster.PeerID
+	View             func() (*meta.StateView, error)
+	Store            IndexedStore
+	AllDisksReadable func() bool // no disk is away or unreadable, so an extent that Store lacks will not come back
+	Propose          func(context.Context, meta.Op) (meta.Result, error)
+	Recall           func(ctx context.Context, session uint64, ino meta.Ino) error
 }
 
 // BeginChecks begins the checks after a start. It must succeed before the StartupVerifier runs, and before this peer
@@ -187,7 +187,7 @@ func (c *LostFileTailChecker) checkPieces(
 	ctx context.Context, f fileUnderTailCheck, check meta.PowerCutTailCheck,
 ) (found missingTailPieces, _ error) {
 	// A disk may leave during the look-ups, so Whole is asked before and after them.
-	wasWhole := c.Whole()
+	wasWhole := c.AllDisksReadable()
 	pieces, more, err := f.view.CheckedPieces(f.inode.Ino, check)
 	if err != nil {
 		return found, err
@@ -203,7 +203,7 @@ func (c *LostFileTailChecker) checkPieces(
 	}
 
 	found.hasMorePieces = more
-	found.lossIsCertain = len(found.missing) == 0 || (wasWhole && c.Whole())
+	found.lossIsCertain = len(found.missing) == 0 || (wasWhole && c.AllDisksReadable())
 	found.writerEnded, err = f.view.WriterEnded(check)
 	return found, err
 }

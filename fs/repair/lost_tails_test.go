@@ -57,12 +57,12 @@ func (r lostTailRig) cutPower() {
 // checkTailsOn runs the LostFileTailChecker of peer i.
 func (r lostTailRig) checkTailsOn(i int, allDisksPresent bool) {
 	checker := repair.LostFileTailChecker{
-		Self:    r.ids[i],
-		View:    r.newestView,
-		Store:   r.stores[i],
-		Propose: r.propose,
-		Recall:  r.recall,
-		Whole:   func() bool { return allDisksPresent },
+		Self:             r.ids[i],
+		View:             r.newestView,
+		Store:            r.stores[i],
+		Propose:          r.propose,
+		Recall:           r.recall,
+		AllDisksReadable: func() bool { return allDisksPresent },
 	}
 	beginErr := checker.BeginChecks(ctx)
 	if _, err := checker.ContinueChecks(ctx); beginErr != nil || err != nil {

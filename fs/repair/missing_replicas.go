@@ -32,23 +32,23 @@ var (
 //
 // A check costs a microsecond per extent, because the store's index is mostly in memory, and nobody waits for it.
 type MissingReplicaDetector struct {
-	Self    cluster.PeerID
-	View    func() (*meta.StateView, error)
-	Live    func(context.Context, blockstore.ID) (blockset.Set, error) // asks the store
-	Propose func(context.Context, meta.Op) (meta.Result, error)
-	Damaged func(meta.InodeExtentPair) // called for an extent that is missing here and has no other replica
+	Self      cluster.PeerID
+	View      func() (*meta.StateView, error)
+	Live      func(context.Context, blockstore.ID) (blockset.Set, error) // asks the store
+	Propose   func(context.Context, meta.Op) (meta.Result, error)
+	OnDamaged func(meta.InodeExtentPair) // called for an extent that is missing here and has no other replica
 	// Elsewhere reports whether another peer has an extent now. If none has, the extent counts as Damaged, and this
 	// peer stays in its location: the disk may get it back. It is called concurrently. nil trusts the location.
-	Elsewhere func(context.Context, extent.Extent) bool
+	ExistsElsewhere func(context.Context, extent.Extent) bool
 	// Wait reports whether missing extents may soon be back, on a disk that is away. Until it ends, this peer stays in
 	// their locations and the survey counts as unfinished. It may be nil.
-	Wait func() bool
+	AwaitingDisk func() bool
 	// Refused reports whether the store refuses logged extents. They count as missing then, so that other peers get
 	// copies. It may be nil.
-	Refused func() bool
+	StoreRefuses func() bool
 	// Returning reports whether the ReturnedReplicaRegistrar has yet to finish with a disk. The survey counts as
 	// unfinished until then. It may be nil.
-	Returning func() bool
+	RegisteringDisk func() bool
 
 	// Only CheckPending uses these fields.
 	isWalking         bool                  // all extents that this peer should hold are being checked
@@ -109,17 +109,19 @@ func (d *MissingReplicaDetector) RequestSurvey() {
 func (d *MissingReplicaDetector) IsSurveying() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.surveyUnfinished || d.keptMissingCopies || (d.Returning != nil && d.Returning())
+	return d.surveyUnfinished || d.keptMissingCopies || (d.RegisteringDisk != nil && d.RegisteringDisk())
 }
 
 // IsWalking reports whether a survey may still find extents that no other peer has.
-func (d *MissingReplicaDetector) IsWalking() bool {
+func (d *MissingReplicaDetector) IsScanning() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.surveyUnfinished
 }
 
-func (d *MissingReplicaDetector) waitsForDisk() bool { return d.Wait != nil && d.Wait() }
+func (d *MissingReplicaDetector) waitsForDisk() bool {
+	return d.AwaitingDisk != nil && d.AwaitingDisk()
+}
 
 // CheckPending checks the waiting extents, and the next part of a survey. It removes this peer from the locations of
 // extents that are missing here, so that they are copied again. It returns their number. done says that all extents
@@ -221,7 +223,7 @@ func (d *MissingReplicaDetector) findMissing(ctx context.Context, list []meta.In
 
 		if waits, err := v.AwaitsPeer(id, d.Self); err != nil {
 			return nil, false, err
-		} else if waits && (d.Refused == nil || !d.Refused() || len(entry.Extent.Holders()) == 1) {
+		} else if waits && (d.StoreRefuses == nil || !d.StoreRefuses() || len(entry.Extent.Holders()) == 1) {
 			d.queueRecheck(entry) // the RaftLogExtentFlusher will put it
 			continue
 		}
@@ -262,13 +264,13 @@ func (d *MissingReplicaDetector) withdrawMissing(
 	}
 	ForEachSized(len(missing), func(int) int64 { return 0 }, func(i int) {
 		p := missing[i]
-		isSoleCopy[i] = len(p.Extent.Holders()) == 1 || (d.Elsewhere != nil && !d.Elsewhere(ctx, p.Extent))
+		isSoleCopy[i] = len(p.Extent.Holders()) == 1 || (d.ExistsElsewhere != nil && !d.ExistsElsewhere(ctx, p.Extent))
 	})
 
 	var withdrawn []meta.InodeExtentPair
 	for i, p := range missing {
 		if isSoleCopy[i] {
-			d.Damaged(p)
+			d.OnDamaged(p)
 		} else if !waitsForDisk {
 			withdrawn = append(withdrawn, p)
 		}

@@ -97,7 +97,7 @@ func TestSurveyFindsLostReplicas(t *testing.T) {
 	r.stores[1].Lose(r.extents(ino)[0].Span.Extent)
 	detector := r.detectors[1]
 	existsElsewhere := false
-	detector.Elsewhere = func(context.Context, extent.Extent) bool { return existsElsewhere }
+	detector.ExistsElsewhere = func(context.Context, extent.Extent) bool { return existsElsewhere }
 	detector.RequestSurvey()
 	if !detector.IsSurveying() {
 		t.Fatal("the store counts as checked before the survey")
@@ -128,10 +128,10 @@ func TestSurveyWaitsForADisk(t *testing.T) {
 	r.stores[1].Lose(r.extents(ino)[0].Span.Extent)
 	detector := r.detectors[1]
 	diskAwaited := true
-	detector.Wait = func() bool { return diskAwaited }
+	detector.AwaitingDisk = func() bool { return diskAwaited }
 	detector.RequestSurvey()
 	if lost := r.checkReplicas(1); lost != 0 || r.extentsBelowTarget() != 0 || !detector.IsSurveying() ||
-		detector.IsWalking() {
+		detector.IsScanning() {
 		t.Fatalf("while it waits: %d lost, %d below", lost, r.extentsBelowTarget())
 	}
 

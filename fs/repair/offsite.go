@@ -90,7 +90,7 @@ func (rp *Repairer) checkFarRoom(far []cluster.PeerID, blocks uint32) error {
 }
 
 // FarHolders returns the far peers that must get the extents which replace old. It fails if one cannot take them now.
-func (rp *Repairer) FarHolders(layout placement.Layout, old extent.Map) ([]cluster.PeerID, error) {
+func (rp *Repairer) OffsiteHolders(layout placement.Layout, old extent.Map) ([]cluster.PeerID, error) {
 	var holders []cluster.PeerID
 	for _, e := range old {
 		holders = append(append(holders, e.Location.Peers...), e.Location.Far...)
@@ -101,7 +101,7 @@ func (rp *Repairer) FarHolders(layout placement.Layout, old extent.Map) ([]clust
 
 // CopyFar copies new extents to far peers, syncs them there, and adds these peers to their locations. If it fails, it
 // deletes the extents on all peers.
-func (rp *Repairer) CopyFar(
+func (rp *Repairer) CopyOffsite(
 	ctx context.Context, pieces []pool.WrittenExtent, owner blockstore.ExtentOwner, far []cluster.PeerID,
 ) error {
 	if len(far) == 0 {
@@ -137,7 +137,7 @@ func (rp *Repairer) copyLate(
 	case i >= 0 && len(blocksOf(e).Minus(shared[i].Blocks)) == 0: // it has them for another file
 	case i >= 0 || !p.CoversExtent(shared):
 		return rp.rewritePiece(ctx, p, owner, file)
-	case slices.Contains(p.Dropping, p.farTarget):
+	case slices.Contains(p.PendingDeleters, p.farTarget):
 		return fault.New("far copy", fault.Busy, "%s must first delete an earlier copy", p.farTarget.Short())
 	default:
 		err := rp.sendToFar(ctx, pool.CopyRequest{Span: e.Span, Note: owner, From: e.Location}, p.farTarget)
@@ -147,25 +147,25 @@ func (rp *Repairer) copyLate(
 			return err
 		}
 	}
-	p.New = []cluster.PeerID{p.farTarget}
+	p.NewHolders = []cluster.PeerID{p.farTarget}
 	rp.addNewHolders(p)
 	return nil
 }
 
 // StripeHolders returns the far peers that must get the stripe which replaces some pieces. It fails if one cannot take
 // it now.
-func (rp *Repairer) StripeHolders(
+func (rp *Repairer) OffsiteStripeHolders(
 	layout placement.Layout, pieces []meta.ExtentNeedingRelayout,
 ) ([]cluster.PeerID, error) {
 	var old extent.Map
 	for _, u := range pieces {
 		old = append(old, u.Extent)
 	}
-	return rp.FarHolders(layout, old)
+	return rp.OffsiteHolders(layout, old)
 }
 
 // SendStripe copies the data shards of a stripe to far peers, and syncs them there.
-func (rp *Repairer) SendStripe(
+func (rp *Repairer) CopyStripeOffsite(
 	ctx context.Context, s *meta.Stripe, owner blockstore.ExtentOwner, far ...cluster.PeerID,
 ) error {
 	restartMark := rp.opts.Pool.RestartMark()
@@ -181,7 +181,7 @@ func (rp *Repairer) SendStripe(
 }
 
 func (rp *Repairer) syncFar(ctx context.Context, far []cluster.PeerID, restartMark uint64) error {
-	for id, synced := range rp.Sync(ctx, []CopyPlan{{New: far}}, restartMark) {
+	for id, synced := range rp.Sync(ctx, []CopyPlan{{NewHolders: far}}, restartMark) {
 		if !synced {
 			return fault.New("far copy", fault.Unreachable, "%s could not sync it", id.Short())
 		}
@@ -201,17 +201,17 @@ func (rp *Repairer) copyStripe(ctx context.Context, id blockstore.ID, to cluster
 	for i := range int(s.Data) {
 		shards[placement.ShardOf(id, i)] = []*CopyPlan{p}
 	}
-	err = errors.Join(err, FindDropping(v, to, shards))
+	err = errors.Join(err, FindPendingDeleters(v, to, shards))
 	v.Close()
 	if err != nil || !found {
 		return err
 	}
 
-	if len(p.Dropping) > 0 || slices.Contains(s.Peers, to) {
+	if len(p.PendingDeleters) > 0 || slices.Contains(s.Peers, to) {
 		return fault.New("far copy", fault.Busy, "%s must first give up its shard", to.Short())
 	}
 	owner := blockstore.ExtentOwner{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()} // see copyShard
-	if err = rp.SendStripe(ctx, &s, owner, to); err == nil {
+	if err = rp.CopyStripeOffsite(ctx, &s, owner, to); err == nil {
 		_, err = rp.opts.Propose(ctx, meta.AddFarShards{Stripe: id, Peer: to})
 	}
 	return err

@@ -31,14 +31,14 @@ const (
 
 // FarBacklogs is the leader's memory of the data that waits for each far peer. The zero value is ready, and safe for
 // concurrent use.
-type FarBacklogs struct {
+type OffsiteBacklogs struct {
 	mu     sync.Mutex
 	byPeer map[cluster.PeerID]*farBacklog
 
 	changedShadows job.DirtySet[meta.ExtentScanCursor] // records that farOnlyJob has yet to judge
 }
 
-var _ state.Subscriber = (*FarBacklogs)(nil)
+var _ state.Subscriber = (*OffsiteBacklogs)(nil)
 
 type farBacklog struct {
 	changedRecords job.DirtySet[meta.ExtentScanCursor] // that may lack the peer
@@ -57,7 +57,7 @@ type farBacklog struct {
 }
 
 // Applied implements state.Subscriber.
-func (f *FarBacklogs) Applied(e state.AppliedEntry) {
+func (f *OffsiteBacklogs) Applied(e state.AppliedEntry) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, k := range e.Keys {
@@ -85,19 +85,19 @@ func (f *FarBacklogs) Applied(e state.AppliedEntry) {
 }
 
 // Reset implements state.Subscriber.
-func (f *FarBacklogs) Reset(uint64) {
+func (f *OffsiteBacklogs) Reset(uint64) {
 	f.keepOnly(nil)
 	f.changedShadows.MarkAll()
 }
 
 // keepOnly forgets all peers but the given ones.
-func (f *FarBacklogs) keepOnly(far []cluster.PeerID) {
+func (f *OffsiteBacklogs) keepOnly(far []cluster.PeerID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	maps.DeleteFunc(f.byPeer, func(id cluster.PeerID, _ *farBacklog) bool { return !slices.Contains(far, id) })
 }
 
-func (f *FarBacklogs) forPeer(id cluster.PeerID) *farBacklog {
+func (f *OffsiteBacklogs) forPeer(id cluster.PeerID) *farBacklog {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.byPeer == nil {
@@ -117,7 +117,7 @@ func (j *Jobs) farCopiesJob() job.Job {
 		Every:    2 * time.Second,
 		Pause:    2 * time.Second,
 		PauseMax: time.Minute,
-		Begin:    func() { j.Late.keepOnly(nil) },
+		Begin:    func() { j.Offsite.keepOnly(nil) },
 		Step:     j.copyToFarPeers,
 	}
 }
@@ -164,9 +164,9 @@ func (j *Jobs) sendFarBatches(ctx context.Context) (more bool, err error) {
 		}
 	}
 
-	j.Late.keepOnly(far)
+	j.Offsite.keepOnly(far)
 	for _, id := range far {
-		backlog := j.Late.forPeer(id)
+		backlog := j.Offsite.forPeer(id)
 
 		// The number of members decides which data needs a far copy, so all records are checked again.
 		if backlog.nearMemberCount != nearMemberCount {
@@ -233,7 +233,7 @@ func (b *farBacklog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) err
 		b.pass = &farPeerCatchUpPass{
 			Repairer:         j.repairer,
 			farBacklog:       b,
-			changedShadowSet: &j.Late.changedShadows,
+			changedShadowSet: &j.Offsite.changedShadows,
 			began:            time.Now(),
 		}
 		b.pass.cursorsToCheck, b.pass.scanAll = b.changedRecords.Take(compareCursors)
@@ -416,14 +416,15 @@ func (j *Jobs) farLagJob() job.Job {
 				delete(waitingSince, p.ID)
 			} else {
 				waitingSince[p.ID] = cmp.Or(waitingSince[p.ID], p.BehindSince, now)
-				since = max(waitingSince[p.ID], j.Late.forPeer(p.ID).caughtUpAt.Load())
+				since = max(waitingSince[p.ID], j.Offsite.forPeer(p.ID).caughtUpAt.Load())
 			}
 
 			if now-since < int64(reportedLagMin) {
 				since = 0
 			}
 			if since != p.BehindSince && err == nil {
-				_, err = j.hooks.Record(ctx, state.SetMember{ID: p.ID, Mask: state.SetBehindSince, BehindSince: since})
+				op := state.SetMember{ID: p.ID, Mask: state.SetBehindSince, BehindSince: since}
+				_, err = j.hooks.ProposeFact(ctx, op)
 				err = job.Count(ctx, err)
 			}
 		}

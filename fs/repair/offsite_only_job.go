@@ -18,11 +18,11 @@ func (j *Jobs) farOnlyJob() job.Job {
 		Every:    time.Second,
 		Pause:    time.Second,
 		PauseMax: time.Minute,
-		Begin:    j.Late.changedShadows.MarkAll,
+		Begin:    j.Offsite.changedShadows.MarkAll,
 		Step: func(ctx context.Context) (job.StepResult, error) {
-			err := j.repairer.keepFarOnly(ctx, &j.Late.changedShadows)
+			err := j.repairer.keepFarOnly(ctx, &j.Offsite.changedShadows)
 			if err != nil {
-				j.Late.changedShadows.MarkAll()
+				j.Offsite.changedShadows.MarkAll()
 			}
 			return stepResult(err)
 		},

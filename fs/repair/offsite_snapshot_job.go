@@ -63,7 +63,7 @@ func (j *Jobs) renewFarStates(ctx context.Context) error {
 		return nil
 	case s != nil:
 		// A state that cannot arrive makes way, because the files that hinder it may have been deleted since.
-		progresses := func(id cluster.PeerID) bool { return j.Late.forPeer(id).stalledSnapshot.Load() != s.Number }
+		progresses := func(id cluster.PeerID) bool { return j.Offsite.forPeer(id).stalledSnapshot.Load() != s.Number }
 		if lacking := slices.DeleteFunc(farPeers, s.IsCompleteOn); len(lacking) == 0 ||
 			slices.ContainsFunc(lacking, progresses) {
 			return nil
@@ -71,7 +71,7 @@ func (j *Jobs) renewFarStates(ctx context.Context) error {
 		return j.advanceFarState(ctx, s, meta.FarYields)
 	}
 
-	_, err = j.hooks.Hold(ctx, func() error {
+	_, err = j.hooks.WithMountsFlushed(ctx, func() error {
 		_, err := j.repairer.opts.Propose(ctx, meta.TakeFarState{Time: meta.Time(time.Now().UnixNano())})
 		return err
 	})
@@ -169,9 +169,12 @@ func (j *Jobs) recordFarStateArrival(ctx context.Context, id cluster.PeerID) err
 	if number == 0 {
 		return err
 	}
+
+	includesPeer := func(peers []cluster.PeerID) bool { return slices.Contains(peers, id) }
+
 	// Each step waits until the peer's log has the one before.
 	for _, step := range []meta.FarStateStep{meta.FarStored, meta.FarCommitted, meta.FarArrived} {
-		has, err := j.hooks.Logged(ctx, index, func(logs []cluster.PeerID) bool { return slices.Contains(logs, id) })
+		has, err := j.hooks.AwaitLogReplicas(ctx, index, includesPeer)
 		if !has || err != nil {
 			return err
 		}

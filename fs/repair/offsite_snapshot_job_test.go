@@ -34,8 +34,8 @@ func TestFarStateIsIncompleteIfCopyIsWithdrawnMeanwhile(t *testing.T) {
 			return true, nil
 		}
 
-		if err := repair.RecordFarStateArrival(repair.NewJobs(r.Repairer, repair.ClusterHooks{Logged: awaitLog}), ctx,
-			farPeer); err != nil {
+		jobs := repair.NewJobs(r.Repairer, repair.ClusterHooks{AwaitLogReplicas: awaitLog})
+		if err := repair.RecordFarStateArrival(jobs, ctx, farPeer); err != nil {
 			t.Fatal(err)
 		}
 		if f, err := r.metaView().FarStates(); err != nil || f.Newest().IsCompleteOn(farPeer) != wantComplete {

@@ -21,7 +21,7 @@ var (
 )
 
 // AbsentSession is a session whose mount has no lease. The mount has shown no change from the index Unseen on.
-type AbsentSession struct{ Session, Unseen uint64 }
+type AbsentSession struct{ Session, FirstUnseen uint64 }
 
 // ReapOrphans deletes orphans (files without a name) that no mount has open, and trims truncated files. sessions are
 // those of all peers that may have files open. A mount may have opened a file just before its last name was removed,
@@ -233,7 +233,7 @@ func openOrphans(reports []PeerSyncWatermarks, sessions []uint64) map[meta.Ino]b
 	held := map[meta.Ino]bool{}
 	for _, s := range sessions {
 		report, _ := reportOf(reports, s)
-		for _, ino := range report.Held {
+		for _, ino := range report.OpenOrphans {
 			held[ino] = true
 		}
 	}
@@ -246,7 +246,7 @@ func indexSeenByAll(reports []PeerSyncWatermarks, sessions []uint64, absent []Ab
 	for _, s := range sessions {
 		report, _ := reportOf(reports, s)
 		if i := slices.IndexFunc(absent, func(a AbsentSession) bool { return a.Session == s }); i >= 0 {
-			report.Acked = absent[i].Unseen - 1
+			report.Acked = absent[i].FirstUnseen - 1
 		}
 		minIndex = min(minIndex, report.Acked)
 	}
@@ -305,5 +305,5 @@ func (l *creationLog) prune(seen uint64, lookups bool) {
 // isUnknownTo reports whether another session has created ino too late for the absent mount to see it.
 func (l *creationLog) isUnknownTo(a AbsentSession, ino meta.Ino) bool {
 	x, known := l.byIno[ino]
-	return known && x.index >= a.Unseen && x.session != a.Session
+	return known && x.index >= a.FirstUnseen && x.session != a.Session
 }

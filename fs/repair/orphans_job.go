@@ -36,13 +36,13 @@ func (j *Jobs) reapOrphansStep(ctx context.Context) (job.StepResult, error) {
 		return job.More, err
 	}
 
-	firstUnseenIndex := j.hooks.Unseen()
+	firstUnseenIndex := j.hooks.FirstUnseen()
 	var ids []uint64
 	var absent []AbsentSession
 	for _, s := range sessions {
 		ids = append(ids, s.ID)
 		if firstUnseenIndex[s.Peer] > 0 {
-			absent = append(absent, AbsentSession{Session: s.ID, Unseen: firstUnseenIndex[s.Peer]})
+			absent = append(absent, AbsentSession{Session: s.ID, FirstUnseen: firstUnseenIndex[s.Peer]})
 		}
 	}
 

@@ -49,7 +49,7 @@ func runRandomReaping(t *testing.T, rng *rand.Rand) {
 		watermarks := repair.PeerSyncWatermarks{Session: sessions[i], Acked: m.acked}
 		for ino := range m.open {
 			if unlinkIndex, ok := unlinkedAt[ino]; ok && unlinkIndex <= m.acked {
-				watermarks.Held = append(watermarks.Held, ino)
+				watermarks.OpenOrphans = append(watermarks.OpenOrphans, ino)
 			}
 		}
 		m.pendingReports = append(m.pendingReports, watermarks)

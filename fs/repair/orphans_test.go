@@ -32,7 +32,7 @@ func TestAbsentMountKeepsOnlyFilesItMayKnow(t *testing.T) {
 	}
 
 	older := createOrphan(1)
-	absent := repair.AbsentSession{Session: 2, Unseen: r.logIndex()}
+	absent := repair.AbsentSession{Session: 2, FirstUnseen: r.logIndex()}
 	createdByAbsent, open, newer := createOrphan(2), createOrphan(1), createOrphan(1)
 	for _, tc := range []struct {
 		name       string
@@ -51,7 +51,7 @@ func TestAbsentMountKeepsOnlyFilesItMayKnow(t *testing.T) {
 	} {
 		for range 2 {
 			reports := []repair.PeerSyncWatermarks{
-				{Session: 1, Acked: r.logIndex(), Held: []meta.Ino{open}},
+				{Session: 1, Acked: r.logIndex(), OpenOrphans: []meta.Ino{open}},
 				tc.lastReport,
 			}
 			if err := r.ReapOrphans(ctx, reports, []uint64{1, 2}, tc.absent...); err != nil {

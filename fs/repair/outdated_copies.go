@@ -20,9 +20,9 @@ import (
 // away. Some of them may be the last good ones by now, but repair may also need their room.
 type OutdatedCopyPruner struct {
 	ReturnedReplicaRegistrar
-	Gate *ReplicaDropSafetyCheck
+	DropCheck *ReplicaDropSafetyCheck
 	// Latest returns a view that is at least as new as the call, once nobody reads an older one.
-	Latest func(context.Context) (*meta.StateView, error)
+	LatestView func(context.Context) (*meta.StateView, error)
 }
 
 // outdatedBatchMax is the number of spans that are decided with one walk over the maps. Each takes 800 bytes meanwhile.
@@ -58,7 +58,7 @@ func (o *OutdatedCopyPruner) Prune(
 // withoutOwnSpans removes the spans that a map places on this peer, which are nearly all after the
 // ReturnedReplicaRegistrar's work.
 func (o *OutdatedCopyPruner) withoutOwnSpans(ctx context.Context, spans []blockstore.Span) ([]blockstore.Span, error) {
-	v, err := o.Latest(ctx)
+	v, err := o.LatestView(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +92,7 @@ func (o *OutdatedCopyPruner) withoutOwnSpans(ctx context.Context, spans []blocks
 func (o *OutdatedCopyPruner) pruneBatch(
 	ctx context.Context, spans []blockstore.Span, neededBytes int64, drop func([]blockstore.Span) error,
 ) (done bool, err error) {
-	v, err := o.Latest(ctx)
+	v, err := o.LatestView(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -151,7 +151,7 @@ func (o *OutdatedCopyPruner) pruneBatch(
 func (o *OutdatedCopyPruner) plansWithVerdicts(
 	v *meta.StateView, named []meta.InodeExtentPair,
 ) (plans []*CopyPlan, err error) {
-	checker := placement.RedundancyCheckerFor(o.Gate.Members())
+	checker := placement.RedundancyCheckerFor(o.DropCheck.Members())
 	byID := map[blockstore.ID][]*CopyPlan{}
 	for _, k := range named {
 		p := &CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: k.Ino, Extent: k.Extent}}
@@ -167,7 +167,7 @@ func (o *OutdatedCopyPruner) plansWithVerdicts(
 	for _, pieces := range byID {
 		plans = append(plans, pieces...)
 	}
-	return plans, FindDropping(v, o.Self, byID)
+	return plans, FindPendingDeleters(v, o.Self, byID)
 }
 
 // findDeletable returns the blocks of plans that this peer may delete, and whether the maps place all others on it. If
@@ -175,7 +175,7 @@ func (o *OutdatedCopyPruner) plansWithVerdicts(
 func (o *OutdatedCopyPruner) findDeletable(
 	ctx context.Context, plans []*CopyPlan,
 ) (deletable []blockstore.Span, allPlaced bool) {
-	members := o.Gate.Members()
+	members := o.DropCheck.Members()
 	keptBlocks := blocksByExtent{}
 	var candidates []*CopyPlan
 	var requests []*DropRequest
@@ -186,11 +186,11 @@ func (o *OutdatedCopyPruner) findDeletable(
 		} else {
 			candidates = append(candidates, p)
 			requests = append(requests,
-				&DropRequest{Extent: p.Extent, Going: []cluster.PeerID{o.Self}, Stay: AvailablePeers(members, holders)})
+				&DropRequest{Extent: p.Extent, Drop: []cluster.PeerID{o.Self}, Keep: AvailablePeers(members, holders)})
 		}
 	}
 
-	o.Gate.Check(ctx, requests...)
+	o.DropCheck.Check(ctx, requests...)
 	deletableBlocks := blocksByExtent{}
 	allPlaced = true
 	for i, p := range candidates {
@@ -200,7 +200,7 @@ func (o *OutdatedCopyPruner) findDeletable(
 		}
 		keptBlocks.add(p.Extent.Span)
 		allPlaced = false
-		if errors.Is(requests[i].Err, fault.Busy) && p.Ino != meta.Striped && len(p.Dropping) == 0 {
+		if errors.Is(requests[i].Err, fault.Busy) && p.Ino != meta.Striped && len(p.PendingDeleters) == 0 {
 			c, err := o.Store.Examine(ctx, p.Extent.Span.Extent)
 			if err == nil && len(blocksOf(p.Extent).Minus(c.Live.Minus(c.Bad))) == 0 {
 				_ = o.reclaim(ctx, []*CopyPlan{p}) // the copy stays in any case

@@ -18,12 +18,12 @@ import (
 // rewrite uses the same steps.
 type CopyPlan struct {
 	meta.UnderReplicated
-	Pieces int // number of pieces of the extent in the file's map
+	PieceCount int // number of pieces of the extent in the file's map
 	// Peers that must still delete parts of the extent, and would delete a new replica, too; and absent peers.
-	Dropping []cluster.PeerID
-	useless  []cluster.PeerID // if it is crowded: peers on which another replica or shard would not help
-	Next     []extent.Extent  // the extents that replace it in the map
-	New      []cluster.PeerID // peers that got a replica and must sync it
+	PendingDeleters []cluster.PeerID
+	useless         []cluster.PeerID // if it is crowded: peers on which another replica or shard would not help
+	NewExtents      []extent.Extent  // the extents that replace it in the map
+	NewHolders      []cluster.PeerID // peers that got a replica and must sync it
 	// Session in which Next was written as new extents; 0 if Next is the old extent with more replicas.
 	Session            uint64
 	Err                error
@@ -48,7 +48,7 @@ func BatchSize(plans []CopyPlan) (n int) {
 }
 
 // FindDropping notes in the plans which of their extents a peer must still delete parts of.
-func FindDropping(v *meta.StateView, id cluster.PeerID, plans map[blockstore.ID][]*CopyPlan) error {
+func FindPendingDeleters(v *meta.StateView, id cluster.PeerID, plans map[blockstore.ID][]*CopyPlan) error {
 	for after := uint64(0); ; {
 		freed, err := v.FreedFor(id, after, freedSpansPerRead)
 		if err != nil || len(freed) == 0 {
@@ -57,8 +57,8 @@ func FindDropping(v *meta.StateView, id cluster.PeerID, plans map[blockstore.ID]
 		for _, f := range freed {
 			for _, s := range f.Spans {
 				for _, p := range plans[s.Extent] {
-					if !slices.Contains(p.Dropping, id) {
-						p.Dropping = append(p.Dropping, id)
+					if !slices.Contains(p.PendingDeleters, id) {
+						p.PendingDeleters = append(p.PendingDeleters, id)
 					}
 				}
 			}
@@ -75,7 +75,7 @@ func (p *CopyPlan) CoversExtent(shared []meta.PeerBlocks) bool {
 		return false
 	}
 	if len(shared) == 0 {
-		return p.Pieces == 1 && span.First == 0
+		return p.PieceCount == 1 && span.First == 0
 	}
 	var all blockset.Set
 	for _, h := range shared {
@@ -131,10 +131,10 @@ func (w *PieceCountsByExtent) Count(v *meta.StateView, s meta.UnderReplicated) (
 func (p *CopyPlan) AddWritten(session uint64, pieces []pool.WrittenExtent, off int64, tail uint16) {
 	p.Session = session
 	for _, x := range pieces {
-		p.Next = append(p.Next, extent.Extent{Off: off + x.Off, Span: x.Span, Location: x.Location})
-		p.New = append(p.New, x.Location.Peers...)
+		p.NewExtents = append(p.NewExtents, extent.Extent{Off: off + x.Off, Span: x.Span, Location: x.Location})
+		p.NewHolders = append(p.NewHolders, x.Location.Peers...)
 	}
-	p.Next[len(p.Next)-1].Tail = tail
+	p.NewExtents[len(p.NewExtents)-1].Tail = tail
 }
 
 // Discard deletes the extents that were written for p. Call it only if the commit has certainly failed.
@@ -142,7 +142,7 @@ func (rp *Repairer) Discard(p *CopyPlan) {
 	if p.Session == 0 {
 		return // the map may already name the extent with its new replica; if not, the sweep finds it
 	}
-	for _, e := range p.Next {
+	for _, e := range p.NewExtents {
 		rp.opts.Pool.DeleteLater(e.Span, e.Location.Peers...)
 	}
 }
@@ -152,7 +152,7 @@ func (rp *Repairer) Discard(p *CopyPlan) {
 func (rp *Repairer) Sync(ctx context.Context, plans []CopyPlan, restartMark uint64) map[cluster.PeerID]bool {
 	var peers []cluster.PeerID
 	for _, p := range plans {
-		for _, id := range p.New {
+		for _, id := range p.NewHolders {
 			if !slices.Contains(peers, id) {
 				peers = append(peers, id)
 			}
@@ -177,7 +177,7 @@ func (rp *Repairer) CheckDrops(ctx context.Context, n int, nth func(int) (*CopyP
 			continue
 		}
 		if p.Session != 0 {
-			for _, e := range p.Next {
+			for _, e := range p.NewExtents {
 				list = append(list, NewDropRequest(e, e.Location.Peers...))
 			}
 		}
@@ -190,7 +190,7 @@ func (rp *Repairer) CheckDrops(ctx context.Context, n int, nth func(int) (*CopyP
 	if len(requests) == 0 {
 		return
 	}
-	rp.opts.Gate.Check(ctx, requests...)
+	rp.opts.DropCheck.Check(ctx, requests...)
 	for i, p := range owners {
 		if p.Err == nil && requests[i].Err != nil {
 			p.Err = requests[i].Err
@@ -203,7 +203,7 @@ func (rp *Repairer) CheckDrops(ctx context.Context, n int, nth func(int) (*CopyP
 func (rp *Repairer) failUnsynced(plans []CopyPlan, synced map[cluster.PeerID]bool) {
 	for i := range plans {
 		p := &plans[i]
-		for _, id := range p.New {
+		for _, id := range p.NewHolders {
 			if p.Err == nil && !synced[id] {
 				p.Err = fault.New("raise", fault.Unreachable, "%s could not sync its copy", id.Short())
 				rp.Discard(p)
@@ -243,7 +243,7 @@ func (rp *Repairer) proposeWritten(ctx context.Context, session uint64, op meta.
 	if session == 0 {
 		_, err = rp.opts.Propose(ctx, op)
 	} else {
-		_, err = rp.opts.ProposeUnder(ctx, session, op)
+		_, err = rp.opts.ProposeInSession(ctx, session, op)
 	}
 	return err
 }

@@ -16,15 +16,15 @@ const auditRetryPause = 500 * time.Millisecond // least pause before copies that
 
 // PreRemovalReplicaAudit takes all copies of a peer or a disk through the Gate, before they are given up at once.
 type PreRemovalReplicaAudit struct {
-	Gate *ReplicaDropSafetyCheck
-	View func() (*meta.StateView, error)
+	DropCheck *ReplicaDropSafetyCheck
+	View      func() (*meta.StateView, error)
 	// Find returns the drop requests after a position of the walk over all extents, as
 	// meta.StateView.Replicas does.
 	Find func(
 		*meta.StateView, meta.ExtentScanCursor,
 	) (list []*DropRequest, next meta.ExtentScanCursor, done bool, err error)
 	// Tries is how often a request may be refused before Run fails. 0 means no limit.
-	Tries int
+	MaxTries int
 
 	mu       sync.Mutex
 	progress AuditProgress
@@ -33,7 +33,7 @@ type PreRemovalReplicaAudit struct {
 // AuditProgress says how far a PreRemovalReplicaAudit is.
 type AuditProgress struct {
 	Bytes, Total int64
-	Waits        error // the last refusal, until it is overcome
+	LastErr      error // the last refusal, until it is overcome
 	Done         bool
 }
 
@@ -82,12 +82,12 @@ func (a *PreRemovalReplicaAudit) walk(ctx context.Context, work func([]*DropRequ
 		if err == nil {
 			err = work(list)
 		}
-		a.updateProgress(func(p *AuditProgress) { p.Waits = err })
+		a.updateProgress(func(p *AuditProgress) { p.LastErr = err })
 		switch {
 		case err == nil && !done:
 			pos = next
 			tries = 0
-		case err == nil || tries == a.Tries:
+		case err == nil || tries == a.MaxTries:
 			return err
 		case tries == 1:
 			clock.Sleep(ctx, auditRetryPause)
@@ -114,18 +114,18 @@ func (a *PreRemovalReplicaAudit) findRequests(
 func (a *PreRemovalReplicaAudit) checkRequests(
 	ctx context.Context, list []*DropRequest, passedKeys map[string]bool,
 ) (refusal error) {
-	key := func(r *DropRequest) string { return fmt.Sprint(r.Extent.Span, r.Stay) }
+	key := func(r *DropRequest) string { return fmt.Sprint(r.Extent.Span, r.Keep) }
 	list = slices.DeleteFunc(list, func(r *DropRequest) bool { return passedKeys[key(r)] })
 	for len(list) > 0 && ctx.Err() == nil {
 		n := dropBatchSize(list)
-		a.Gate.Check(ctx, list[:n]...)
+		a.DropCheck.Check(ctx, list[:n]...)
 		for _, r := range list[:n] {
 			refusal = cmp.Or(refusal, r.Err)
 			if r.Err == nil {
 				passedKeys[key(r)] = true
 				a.updateProgress(func(p *AuditProgress) {
 					p.Bytes += r.Extent.Span.Bytes()
-					p.Waits = nil
+					p.LastErr = nil
 				})
 			}
 		}

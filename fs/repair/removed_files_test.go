@@ -125,8 +125,8 @@ func (r *removedFilesRig) checkScrub() {
 
 	scrub := newScrubFixture(r.repairRig, repair.ScrubState{Began: time.Now()})
 	healer := newHealer(r.repairRig, 0)
-	scrub.Suspect = healer.Suspect
-	scrub.Rotten = healer.SuspectRotten
+	scrub.OnMissing = healer.Suspect
+	scrub.OnRotten = healer.SuspectRotten
 	scrub.runDuring(func() {
 		scrub.Start()
 		time.Sleep(time.Minute)

@@ -64,13 +64,13 @@ type Options struct {
 	History *meta.SnapshotChangeTracker // subscribed to the state; only the jobs need it
 	// ProposeUnder is Propose of an op that names extents written in a session. If that session has ended, it returns
 	// fault.Conflict.
-	ProposeUnder func(ctx context.Context, session uint64, op meta.Op) (meta.Result, error)
+	ProposeInSession func(ctx context.Context, session uint64, op meta.Op) (meta.Result, error)
 	// Recall makes the mount of a session flush a file that is delegated to it, and end the delegation.
-	Recall  func(ctx context.Context, session uint64, ino meta.Ino) error
-	Members func() cluster.View
-	Pool    BlockDataPlane
-	Gate    *ReplicaDropSafetyCheck
-	Pick    func(w placement.Layout, have []cluster.PeerID) placement.Policy // selects the peers for further replicas
+	Recall    func(ctx context.Context, session uint64, ino meta.Ino) error
+	Members   func() cluster.View
+	Pool      BlockDataPlane
+	DropCheck *ReplicaDropSafetyCheck
+	PolicyFor func(w placement.Layout, have []cluster.PeerID) placement.Policy // selects the peers for further replicas
 	// maximum bytes a second that RestoreCopies copies, and that balancing and encryption each write; 0: no limit
 	Rate int64
 	Log  *slog.Logger

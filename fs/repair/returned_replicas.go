@@ -55,7 +55,7 @@ func (r *ReturnedReplicaRegistrar) Pass(ctx context.Context) (reclaimed, postpon
 
 		postponed += len(plans)
 		// This peer must first delete its freed parts of these extents, which would take the reclaimed blocks too.
-		plans = slices.DeleteFunc(plans, func(p *CopyPlan) bool { return len(p.Dropping) > 0 })
+		plans = slices.DeleteFunc(plans, func(p *CopyPlan) bool { return len(p.PendingDeleters) > 0 })
 		if err = r.reclaim(ctx, plans); err != nil {
 			break
 		}
@@ -121,7 +121,7 @@ func (r *ReturnedReplicaRegistrar) nextReclaimable(
 	}
 
 	if len(plans) > 0 {
-		err = FindDropping(v, r.Self, byID)
+		err = FindPendingDeleters(v, r.Self, byID)
 	}
 	return plans, next, done, err
 }
@@ -183,8 +183,8 @@ func (r *ReturnedReplicaRegistrar) proposeAsHolder(ctx context.Context, pieces [
 // isBeingReclaimed reports whether a peer that is checking its store has a piece without being its holder. That peer is
 // about to enter it in the map, so a copy would be wasted.
 func (d *ReplicaDropSafetyCheck) isBeingReclaimed(ctx context.Context, p *CopyPlan) bool {
-	return d.Indexed != nil && slices.ContainsFunc(d.Members().Peers, func(m cluster.Peer) bool {
+	return d.IndexedBlocks != nil && slices.ContainsFunc(d.Members().Peers, func(m cluster.Peer) bool {
 		return m.Surveying && m.Available() && !slices.Contains(p.Extent.Holders(), m.ID) &&
-			len(blocksOf(p.Extent).Minus(d.Indexed(ctx, m.ID, p.Extent.Span.Extent))) == 0
+			len(blocksOf(p.Extent).Minus(d.IndexedBlocks(ctx, m.ID, p.Extent.Span.Extent))) == 0
 	})
 }

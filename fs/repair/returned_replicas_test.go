@@ -146,7 +146,7 @@ func TestLeaderCopiesNothingThatAReturningDiskHas(t *testing.T) {
 		v.Find(r.ids[0]).Surveying = true
 		return v
 	}
-	dropCheck.Indexed = func(ctx context.Context, _ cluster.PeerID, id blockstore.ID) blockset.Set {
+	dropCheck.IndexedBlocks = func(ctx context.Context, _ cluster.PeerID, id blockstore.ID) blockset.Set {
 		live, _ := registrar.Store.Live(ctx, id)
 		return live
 	}

@@ -345,7 +345,7 @@ func TestRewriteInterruptedByTermEndLeavesNoExtents(t *testing.T) {
 		defer endTerm()
 		opts := r.Options()
 		opts.Pool = syncHookPool{opts.Pool, endTerm}
-		opts.ProposeUnder = func(ctx context.Context, _ uint64, _ meta.Op) (meta.Result, error) {
+		opts.ProposeInSession = func(ctx context.Context, _ uint64, _ meta.Op) (meta.Result, error) {
 			return meta.Result{}, ctx.Err()
 		}
 

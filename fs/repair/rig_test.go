@@ -110,15 +110,15 @@ func (r *repairRig) electLeader() { r.electLeaderWith(r.newDropCheck()) }
 
 func (r *repairRig) electLeaderWith(dropCheck *repair.ReplicaDropSafetyCheck) {
 	r.Repairer = repair.New(repair.Options{
-		Session:      1,
-		View:         r.newestView,
-		Propose:      r.propose,
-		ProposeUnder: r.proposeUnder,
-		Recall:       r.recall,
-		Members:      r.pool.View,
-		Pool:         r.pool,
-		Pick:         r.pool.Policy,
-		Gate:         dropCheck,
+		Session:          1,
+		View:             r.newestView,
+		Propose:          r.propose,
+		ProposeInSession: r.proposeUnder,
+		Recall:           r.recall,
+		Members:          r.pool.View,
+		Pool:             r.pool,
+		PolicyFor:        r.pool.Policy,
+		DropCheck:        dropCheck,
 	})
 	r.Rewriter = rewrite.New(r.Repairer)
 }
@@ -155,12 +155,12 @@ func (r *repairRig) addMember() cluster.PeerID {
 	}
 	r.logFlushers = append(r.logFlushers, logFlusher)
 	r.detectors = append(r.detectors, &repair.MissingReplicaDetector{
-		Self:    m.ID,
-		View:    r.newestView,
-		Propose: r.propose,
-		Live:    liveIndexStore{Store: s}.Live,
-		Refused: logFlusher.Refused,
-		Damaged: func(k meta.InodeExtentPair) { r.damaged = append(r.damaged, k) },
+		Self:         m.ID,
+		View:         r.newestView,
+		Propose:      r.propose,
+		Live:         liveIndexStore{Store: s}.Live,
+		StoreRefuses: logFlusher.Refused,
+		OnDamaged:    func(k meta.InodeExtentPair) { r.damaged = append(r.damaged, k) },
 	})
 	return m.ID
 }
@@ -470,7 +470,7 @@ func (r *repairRig) collectReports() (reports []repair.PeerSyncWatermarks, absen
 			r.t.Fatal(err)
 		}
 
-		report := repair.PeerSyncWatermarks{Peer: id, Acked: index, Synced: index, Dropped: dropped}
+		report := repair.PeerSyncWatermarks{Peer: id, Acked: index, Synced: index, Deleted: dropped}
 		if i == 0 {
 			report.Session = 1
 		}

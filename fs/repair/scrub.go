@@ -35,22 +35,22 @@ const (
 // each disk, at any hour. Both give way on a disk that is in use, and a normal pass makes up for that after the burst.
 // After a restart the pass continues at its position.
 type Scrubber struct {
-	Self   cluster.PeerID
-	Store  blockstore.Mender
-	Disks  ScrubDisks
-	Latest func(ctx context.Context) (*meta.StateView, error)
+	Self       cluster.PeerID
+	Store      blockstore.Mender
+	Disks      ScrubDisks
+	LatestView func(ctx context.Context) (*meta.StateView, error)
 	// this peer's newest state, which has all deletes that it has carried out
-	View    func() (*meta.StateView, error)
-	Suspect func(id blockstore.ID, ino meta.Ino) // for an extent that lacks blocks
-	Rotten  func(id blockstore.ID, ino meta.Ino) // for one with rotten blocks
-	Stored  func() int64                         // number of bytes in the store
-	Burst   *job.DailyMaintenanceWindow
+	View        func() (*meta.StateView, error)
+	OnMissing   func(id blockstore.ID, ino meta.Ino) // for an extent that lacks blocks
+	OnRotten    func(id blockstore.ID, ino meta.Ino) // for one with rotten blocks
+	StoredBytes func() int64                         // number of bytes in the store
+	Window      *job.DailyMaintenanceWindow
 
 	// Index is called at the beginning of a pass. It verifies the peer's data outside the blocks. An error ends the
 	// pass.
-	Index func(ctx context.Context) error
+	VerifyMetadata func(ctx context.Context) error
 	// Finish is the last step of a pass, while the disks are still awake. It may be nil.
-	Finish func(ctx context.Context)
+	OnPassEnd func(ctx context.Context)
 
 	Load func() (ScrubState, error) // returns the last saved state, or the zero value
 	Save func(ScrubState) error
@@ -73,18 +73,18 @@ type Scrubber struct {
 
 // ScrubState is the position of a scrub. It survives restarts.
 type ScrubState struct {
-	Running bool                  `json:"running"`
-	Fast    bool                  `json:"fast"`
-	Paused  bool                  `json:"paused"`
-	At      meta.ExtentScanCursor `json:"at"`
-	Began   time.Time             `json:"began"`          // beginning of this pass, or of the last one
-	Ended   time.Time             `json:"ended,omitzero"` // end of the last complete pass
-	Looked  int64                 `json:"looked"`         // bytes read in this pass
-	Total   int64                 `json:"total"`          // bytes in the store when the pass began
-	Extents uint64                `json:"extents"`        // extents read in this pass
-	Found   uint64                `json:"found"`          // bad replicas found in this pass
-	Passes  uint64                `json:"passes"`         // number of complete passes ever
-	Ever    uint64                `json:"ever"`           // bad replicas found ever
+	Running   bool                  `json:"running"`
+	Fast      bool                  `json:"fast"`
+	Paused    bool                  `json:"paused"`
+	Cursor    meta.ExtentScanCursor `json:"at"`
+	Began     time.Time             `json:"began"`          // beginning of this pass, or of the last one
+	Ended     time.Time             `json:"ended,omitzero"` // end of the last complete pass
+	BytesRead int64                 `json:"looked"`         // bytes read in this pass
+	Total     int64                 `json:"total"`          // bytes in the store when the pass began
+	Extents   uint64                `json:"extents"`        // extents read in this pass
+	Found     uint64                `json:"found"`          // bad replicas found in this pass
+	Passes    uint64                `json:"passes"`         // number of complete passes ever
+	FoundEver uint64                `json:"ever"`           // bad replicas found ever
 
 	deferredBytes int64 // bytes that bursts have not read because the disks were in use
 }
@@ -148,12 +148,12 @@ func (s *Scrubber) beginLocked() {
 	st := &s.state
 	st.Running = true
 	st.Fast = false
-	st.At = meta.ExtentScanCursor{}
+	st.Cursor = meta.ExtentScanCursor{}
 	st.Began = s.Now()
-	st.Looked = 0
+	st.BytesRead = 0
 	st.Extents = 0
 	st.Found = 0
-	st.Total = s.Stored()
+	st.Total = s.StoredBytes()
 }
 
 // save saves the state. A failure is logged, and does not stop the scrub.
@@ -182,7 +182,7 @@ func (s *Scrubber) Run(ctx context.Context) error {
 			}
 			continue
 		}
-		s.wait(ctx, min(scrubIdleWait, s.Burst.Next().Sub(s.Burst.Now())))
+		s.wait(ctx, min(scrubIdleWait, s.Window.Next().Sub(s.Window.Now())))
 	}
 
 	s.save()
@@ -215,8 +215,8 @@ func (s *Scrubber) wait(ctx context.Context, d time.Duration) {
 
 // continuePass continues the current pass until it is done, has to wait, or fails.
 func (s *Scrubber) continuePass(ctx context.Context) error {
-	if s.State().At == (meta.ExtentScanCursor{}) && s.Index != nil {
-		if err := s.Index(ctx); err != nil {
+	if s.State().Cursor == (meta.ExtentScanCursor{}) && s.VerifyMetadata != nil {
+		if err := s.VerifyMetadata(ctx); err != nil {
 			return err
 		}
 	}
@@ -229,8 +229,8 @@ func (s *Scrubber) continuePass(ctx context.Context) error {
 		}
 		st := s.State()
 		if done {
-			if s.Finish != nil {
-				s.Finish(ctx)
+			if s.OnPassEnd != nil {
+				s.OnPassEnd(ctx)
 			}
 			s.finishPass(st)
 			return nil
@@ -252,7 +252,7 @@ func (s *Scrubber) finishPass(st ScrubState) {
 	s.mu.Lock()
 	s.state.Running = false
 	s.state.Fast = false
-	s.state.At = meta.ExtentScanCursor{}
+	s.state.Cursor = meta.ExtentScanCursor{}
 	s.state.Ended = s.Now()
 	s.state.deferredBytes = 0
 	s.state.Passes++
@@ -262,17 +262,17 @@ func (s *Scrubber) finishPass(st ScrubState) {
 	if st.Extents == 0 { // no news, and on a new peer it would follow the command to join
 		return
 	}
-	s.Log.Info("scrub: done", "extents", st.Extents, "bytes", st.Looked, "bad", st.Found,
+	s.Log.Info("scrub: done", "extents", st.Extents, "bytes", st.BytesRead, "bad", st.Found,
 		"took", s.Now().Sub(st.Began).Round(time.Second))
 }
 
 // step checks the next replicas of one view.
 func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
-	v, err := s.Latest(ctx)
+	v, err := s.LatestView(ctx)
 	if err != nil {
 		return false, err
 	}
-	list, next, done, err := v.Replicas(s.Self, s.State().At, scrubViewRecords)
+	list, next, done, err := v.Replicas(s.Self, s.State().Cursor, scrubViewRecords)
 	list = slices.DeleteFunc(list, func(k meta.InodeExtentPair) bool {
 		if !pool.MayBeLogged(k.Extent.Span.Extent) {
 			return false
@@ -315,22 +315,22 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 		if bad {
 			health := reads[id].health
 			bad = !s.wasFreed(entry, health)
-			report := s.Suspect
+			report := s.OnMissing
 			if len(health.Bad) > 0 {
-				report = s.Rotten
+				report = s.OnRotten
 			}
 			report(id, entry.Ino) // even if it has left its file: a snapshot may have it now
 		}
 
 		s.mu.Lock()
 		s.state.Extents++
-		s.state.Looked += entry.Extent.Span.Bytes()
+		s.state.BytesRead += entry.Extent.Span.Bytes()
 		if bad {
 			s.state.Found++
-			s.state.Ever++
+			s.state.FoundEver++
 		}
 		if i+1 == len(list) || list[i+1].Place() != entry.Place() { // the shards of a far copy have one place
-			s.state.At = entry.Place()
+			s.state.Cursor = entry.Place()
 		}
 		s.mu.Unlock()
 	}
@@ -342,7 +342,7 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.state.At = next
+	s.state.Cursor = next
 	return done, nil
 }
 

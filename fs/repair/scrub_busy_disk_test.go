@@ -79,8 +79,8 @@ func newScrubOnDisks(t *testing.T, hardDisks *simulatedDisks, disks, extents int
 	scrub := newScrubFixture(r, repair.ScrubState{})
 	scrub.Store = hardDisks
 	scrub.Disks = hardDisks
-	scrub.Burst.Hours = upkeep.DefaultHours
-	scrub.Stored = func() int64 { return int64(extents) * fullExtentBytes }
+	scrub.Window.Hours = upkeep.DefaultHours
+	scrub.StoredBytes = func() int64 { return int64(extents) * fullExtentBytes }
 	return scrub
 }
 
@@ -92,8 +92,8 @@ func TestScrubYieldsToForegroundReads(t *testing.T) {
 				const photos, requests, requestTime = 200, 3, 13 * time.Millisecond
 				disks := &simulatedDisks{readTime: extentReadTime, inUse: true}
 				scrub := newScrubOnDisks(t, disks, 1, 2000)
-				scrub.Stored = func() int64 { return stored }
-				time.Sleep(time.Until(scrub.Burst.Next()))
+				scrub.StoredBytes = func() int64 { return stored }
+				time.Sleep(time.Until(scrub.Window.Next()))
 
 				var spent time.Duration
 				scrub.runDuring(func() {
@@ -125,7 +125,7 @@ func TestScrubOfADiskThatIsNeverIdleEndsInTime(t *testing.T) {
 		clocktest.RunFor(t, 30*clock.Day, func(t *testing.T) {
 			disks := &simulatedDisks{readTime: totalReadTime / extents, inUse: true}
 			scrub := newScrubOnDisks(t, disks, 1, extents)
-			time.Sleep(time.Until(scrub.Burst.Next()))
+			time.Sleep(time.Until(scrub.Window.Next()))
 			scrub.runDuring(func() { time.Sleep(14*clock.Day - time.Hour) })
 			if st := scrub.State(); st.Passes != 1 || disks.reads.Load() != extents {
 				t.Errorf("%v: %d reads: %+v", totalReadTime, disks.reads.Load(), st)

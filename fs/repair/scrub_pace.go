@@ -20,7 +20,7 @@ const (
 
 // mustWait reports whether the pass has to wait for a person or for the next burst.
 func (s *Scrubber) mustWait(st ScrubState) bool {
-	return st.Paused || (!st.Fast && st.deferredBytes <= 0 && !s.Burst.IsOpen())
+	return st.Paused || (!st.Fast && st.deferredBytes <= 0 && !s.Window.IsOpen())
 }
 
 // rateOf returns the highest rate of a pass in bytes a second.
@@ -30,10 +30,10 @@ func (s *Scrubber) rateOf(st ScrubState) int64 {
 		return fastRate
 	}
 	rateOverBursts := func(bytes int64, bursts int) int64 {
-		return int64(float64(bytes) / float64(max(1, bursts)) / s.Burst.Hours.Length.Seconds())
+		return int64(float64(bytes) / float64(max(1, bursts)) / s.Window.Hours.Length.Seconds())
 	}
 	days := int(s.Now().Sub(st.Began) / clock.Day)
-	catchUp := min(rateOverBursts(st.Total-st.Looked, scrubBursts-days), fastRate)
+	catchUp := min(rateOverBursts(st.Total-st.BytesRead, scrubBursts-days), fastRate)
 	return max(scrubRateMin, rateOverBursts(st.Total, scrubBursts), catchUp)
 }
 
@@ -41,12 +41,12 @@ func (s *Scrubber) rateOf(st ScrubState) int64 {
 // pass waits for the next burst.
 func (s *Scrubber) Forecast(st ScrubState) (rate int64, left time.Duration, resumes time.Time) {
 	rate = s.rateOf(st)
-	left = time.Duration(max(0, st.Total-st.Looked)/rate) * time.Second
+	left = time.Duration(max(0, st.Total-st.BytesRead)/rate) * time.Second
 	if !st.Fast {
-		left = s.Burst.TimeToFinish(max(left, time.Nanosecond))
+		left = s.Window.TimeToFinish(max(left, time.Nanosecond))
 	}
 	if s.mustWait(st) {
-		resumes = s.Burst.Next()
+		resumes = s.Window.Next()
 	}
 	return rate, left, resumes
 }
@@ -62,7 +62,7 @@ func (s *Scrubber) NoteOtherCheck() {
 // disk in use to others.
 func (s *Scrubber) throttleAfterRead(ctx context.Context, disk int, n int64, took time.Duration) {
 	inUse := s.Disks.InUse(disk)
-	inBurst := s.Burst.IsOpen()
+	inBurst := s.Window.IsOpen()
 	s.mu.Lock()
 	st := &s.state
 	requested := s.requestSignal
@@ -103,13 +103,13 @@ func (s *Scrubber) throttleAfterRead(ctx context.Context, disk int, n int64, too
 // bytesBehind returns the bytes that a normal pass has yet to read today.
 func (st ScrubState) bytesBehind(now time.Time) int64 {
 	days := int64(now.Sub(st.Began)/clock.Day) + 1
-	return (st.Total/int64(scrubBursts)+1)*days - st.Looked
+	return (st.Total/int64(scrubBursts)+1)*days - st.BytesRead
 }
 
 // pauseAfter returns the pause after a read of n bytes from a disk in use. It is shorter if the pass would otherwise
 // not end in time, although it reads day and night.
 func (st ScrubState) pauseAfter(now time.Time, n int64, took time.Duration) time.Duration {
 	left := st.Began.Add(scrubInterval - clock.Day/2).Sub(now)
-	allowed := time.Duration(float64(left) * float64(n) / float64(max(1, n, st.Total-st.Looked)))
+	allowed := time.Duration(float64(left) * float64(n) / float64(max(1, n, st.Total-st.BytesRead)))
 	return max(0, min(scrubBusyRatio*took, allowed-took, scrubIdleWait))
 }

@@ -42,8 +42,8 @@ func TestScrubOfLargeDiskStaysWithinMaintenanceHours(t *testing.T) {
 		hours := upkeep.DefaultHours
 		hours.Length /= scale
 		scrub.Store = disk
-		scrub.Burst.Hours = hours
-		time.Sleep(time.Until(scrub.Burst.Next()))
+		scrub.Window.Hours = hours
+		time.Sleep(time.Until(scrub.Window.Next()))
 
 		scrub.runDuring(func() {
 			time.Sleep(clock.Day + 12*time.Hour)

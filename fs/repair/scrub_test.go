@@ -30,17 +30,17 @@ type scrubFixture struct {
 func newScrubFixture(r *repairRig, savedState repair.ScrubState) *scrubFixture {
 	scrub := &scrubFixture{savedState: savedState}
 	scrub.Scrubber = &repair.Scrubber{
-		Self:    r.ids[0],
-		Store:   r.stores[0],
-		Stored:  func() int64 { return r.stores[0].Usage().Live },
-		Disks:   idleDisk{},
-		Burst:   &job.DailyMaintenanceWindow{Hours: clock.DailyWindow{Length: clock.Day}, Now: time.Now},
-		Latest:  func(context.Context) (*meta.StateView, error) { return r.newestView() },
-		View:    r.newestView,
-		Suspect: scrub.noteFound,
-		Rotten:  scrub.noteFound,
-		Index:   func(context.Context) error { return scrub.indexErr },
-		Load:    func() (repair.ScrubState, error) { return scrub.savedState, nil },
+		Self:           r.ids[0],
+		Store:          r.stores[0],
+		StoredBytes:    func() int64 { return r.stores[0].Usage().Live },
+		Disks:          idleDisk{},
+		Window:         &job.DailyMaintenanceWindow{Hours: clock.DailyWindow{Length: clock.Day}, Now: time.Now},
+		LatestView:     func(context.Context) (*meta.StateView, error) { return r.newestView() },
+		View:           r.newestView,
+		OnMissing:      scrub.noteFound,
+		OnRotten:       scrub.noteFound,
+		VerifyMetadata: func(context.Context) error { return scrub.indexErr },
+		Load:           func() (repair.ScrubState, error) { return scrub.savedState, nil },
 		Save: func(s repair.ScrubState) error {
 			scrub.mu.Lock()
 			defer scrub.mu.Unlock()
@@ -119,7 +119,7 @@ func TestScrubFindsAllRottenAndMissingReplicas(t *testing.T) {
 			t.Fatalf("found %d, want %d", len(got), len(want))
 		}
 		if st := scrub.lastSavedState(); st.Passes != 1 || st.Found != uint64(len(want)) ||
-			st.Looked < 400*512 || st.Running || st.Ended.IsZero() {
+			st.BytesRead < 400*512 || st.Running || st.Ended.IsZero() {
 			t.Fatalf("%+v", st)
 		}
 	})
@@ -141,12 +141,12 @@ func TestScheduledScrubPausesResumesAndRepeats(t *testing.T) {
 			halfway = scrub.State()
 			scrub.Pause()
 			time.Sleep(time.Hour)
-			if st := scrub.State(); st.Looked > halfway.Looked+64*512 || !st.Paused || !st.Running {
+			if st := scrub.State(); st.BytesRead > halfway.BytesRead+64*512 || !st.Paused || !st.Running {
 				t.Errorf("paused: %+v", st)
 			}
 		})
-		if halfway.Looked < 8<<20 || halfway.Looked > 12<<20 {
-			t.Errorf("%d bytes in 10 s", halfway.Looked)
+		if halfway.BytesRead < 8<<20 || halfway.BytesRead > 12<<20 {
+			t.Errorf("%d bytes in 10 s", halfway.BytesRead)
 		}
 
 		scrub = newScrubFixture(r, scrub.lastSavedState())
@@ -158,7 +158,7 @@ func TestScheduledScrubPausesResumesAndRepeats(t *testing.T) {
 
 			scrub.Start()
 			time.Sleep(time.Minute)
-			if st := scrub.State(); st.Passes != 1 || st.Looked != totalBlocks*512 {
+			if st := scrub.State(); st.Passes != 1 || st.BytesRead != totalBlocks*512 {
 				t.Errorf("continued: %+v", st)
 			}
 
@@ -236,7 +236,7 @@ func TestScrubCountsNoExtentThatIsFreedMeanwhile(t *testing.T) {
 		old := r.extents(ino)
 
 		scrub := newScrubFixture(r, repair.ScrubState{})
-		scrub.Latest = func(context.Context) (*meta.StateView, error) {
+		scrub.LatestView = func(context.Context) (*meta.StateView, error) {
 			v, err := r.newestView()
 			r.mustWrite(ino, 0, testBlocks(24, 2)) // the first extent, and half of the second
 			half := blockstore.Span{Extent: old[1].Span.Extent, Count: 8}
@@ -247,7 +247,7 @@ func TestScrubCountsNoExtentThatIsFreedMeanwhile(t *testing.T) {
 		}
 
 		scrub.runDuring(func() { time.Sleep(time.Hour) })
-		if st := scrub.lastSavedState(); st.Passes != 1 || st.Found != 1 || st.Ever != 1 {
+		if st := scrub.lastSavedState(); st.Passes != 1 || st.Found != 1 || st.FoundEver != 1 {
 			t.Errorf("only the third extent is missing: %+v", st)
 		}
 	})

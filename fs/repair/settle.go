@@ -11,13 +11,13 @@ import (
 
 // PeerSyncWatermarks is the latest report of a peer to the leader of this term.
 type PeerSyncWatermarks struct {
-	Peer    cluster.PeerID
-	Session uint64
-	Acked   uint64     // its kernel has acknowledged all changes up to this index
-	Synced  uint64     // its store has synced the extents of all commits up to this index
-	Dropped uint64     // its store has deleted everything freed up to this index
-	Held    []meta.Ino // orphans that its programs have open
-	NoMount bool       // it has no mount, so it never has a file open
+	Peer        cluster.PeerID
+	Session     uint64
+	Acked       uint64     // its kernel has acknowledged all changes up to this index
+	Synced      uint64     // its store has synced the extents of all commits up to this index
+	Deleted     uint64     // its store has deleted everything freed up to this index
+	OpenOrphans []meta.Ino // orphans that its programs have open
+	NoMount     bool       // it has no mount, so it never has a file open
 }
 
 // Settle proposes that commits are stable, as far as the peers have synced them, and removes the records of freed
@@ -48,8 +48,8 @@ func (rp *Repairer) Settle(ctx context.Context, reports []PeerSyncWatermarks, ab
 		if err != nil {
 			return err
 		}
-		if len(freed) > 0 && freed[0].Index <= report.Dropped {
-			ops = append(ops, meta.ConfirmFreed{Peer: report.Peer, Index: report.Dropped})
+		if len(freed) > 0 && freed[0].Index <= report.Deleted {
+			ops = append(ops, meta.ConfirmFreed{Peer: report.Peer, Index: report.Deleted})
 		}
 	}
 

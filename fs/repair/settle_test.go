@@ -247,7 +247,7 @@ func TestOrphanIsReapedOnceClosedOnAllMounts(t *testing.T) {
 		}
 	}
 
-	reap(firstReport, repair.PeerSyncWatermarks{Session: 2, Acked: seenIndex, Held: []meta.Ino{ino}})
+	reap(firstReport, repair.PeerSyncWatermarks{Session: 2, Acked: seenIndex, OpenOrphans: []meta.Ino{ino}})
 	if !fileExists() {
 		t.Fatal("reaped although it is open")
 	}
@@ -277,7 +277,7 @@ func TestHeldOrphansDoNotStarveOthers(t *testing.T) {
 	}
 
 	for range 10 {
-		reports := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.logIndex(), Held: held}}
+		reports := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.logIndex(), OpenOrphans: held}}
 		if err := r.ReapOrphans(ctx, reports, []uint64{1}); err != nil {
 			t.Fatal(err)
 		}

@@ -46,7 +46,7 @@ func (rp *Repairer) MoveShard(ctx context.Context, shard extent.Extent) error {
 		return err
 	}
 	for _, m := range rp.opts.Members().Peers {
-		err = cmp.Or(err, FindDropping(v, m.ID, map[blockstore.ID][]*CopyPlan{shard.Span.Extent: {&plans[0]}}))
+		err = cmp.Or(err, FindPendingDeleters(v, m.ID, map[blockstore.ID][]*CopyPlan{shard.Span.Extent: {&plans[0]}}))
 	}
 	v.Close()
 	if err != nil {
@@ -68,8 +68,8 @@ func (rp *Repairer) copyShard(ctx context.Context, p *CopyPlan, targets *shardTa
 	shape := placement.Layout{Data: e.Location.Data, Parity: e.Location.Parity}
 	otherPeers := Without(e.Location.Peers, e.Holders())
 	to, err := targets.pick(placement.ShardOf(e.Span.Extent, 0), func(avoid []cluster.PeerID) (cluster.PeerID, error) {
-		policy := rp.opts.Pick(shape, slices.Concat(otherPeers, avoid))
-		avoid = slices.Concat(avoid, e.Location.Peers, e.Location.Far, p.Dropping, p.useless)
+		policy := rp.opts.PolicyFor(shape, slices.Concat(otherPeers, avoid))
+		avoid = slices.Concat(avoid, e.Location.Peers, e.Location.Far, p.PendingDeleters, p.useless)
 		picked, _, err := policy.Pick(members, 1, e.Span.Count, avoid)
 		if err != nil {
 			return cluster.PeerID{}, err
@@ -93,7 +93,7 @@ func (rp *Repairer) copyShard(ctx context.Context, p *CopyPlan, targets *shardTa
 		return err
 	}
 
-	p.New = []cluster.PeerID{to}
+	p.NewHolders = []cluster.PeerID{to}
 	return nil
 }
 
@@ -102,7 +102,7 @@ func (rp *Repairer) commitShard(ctx context.Context, p *CopyPlan) error {
 	_, err := rp.opts.Propose(ctx, meta.MoveShard{
 		Shard: p.Extent.Span.Extent,
 		From:  p.Extent.Holders()[0],
-		To:    p.New[0],
+		To:    p.NewHolders[0],
 	})
 	return err
 }

@@ -17,16 +17,16 @@ import (
 // because they were not synced yet. Until it is done, the peer must not report that it has synced anything. Otherwise
 // those commits would count as safe, and the extents that they replaced would be freed.
 type StartupVerifier struct {
-	Self    cluster.PeerID
-	View    func() (*meta.StateView, error)
-	Store   IndexedStore
-	Propose func(context.Context, meta.Op) (meta.Result, error)
-	Damaged func(meta.InodeExtentPair) // called for extents that are missing here and have no other replica; may be nil
+	Self      cluster.PeerID
+	View      func() (*meta.StateView, error)
+	Store     IndexedStore
+	Propose   func(context.Context, meta.Op) (meta.Result, error)
+	OnDamaged func(meta.InodeExtentPair) // called for extents that are missing here and have no other replica; may be nil
 
 	// Elsewhere is set if the unsynced extents can still be read here, but may not be on disk. It reports whether
 	// another peer has an extent now. If none has, this peer stays in the extent's location, so that the last readable
 	// copy is not given up. nil means that the bytes are gone from this store.
-	Elsewhere func(context.Context, extent.Extent) bool
+	ExistsElsewhere func(context.Context, extent.Extent) bool
 }
 
 // IndexedStore is implemented by stores that know their content without reading it.
@@ -50,7 +50,7 @@ func (s *StartupVerifier) Run(ctx context.Context) (lost, damaged int, err error
 		var soleCopies []meta.InodeExtentPair
 		mapChanged := false
 		for _, m := range missing {
-			if len(m.Extent.Holders()) == 1 || (s.Elsewhere != nil && !s.Elsewhere(ctx, m.Extent)) {
+			if len(m.Extent.Holders()) == 1 || (s.ExistsElsewhere != nil && !s.ExistsElsewhere(ctx, m.Extent)) {
 				soleCopies = append(soleCopies, m)
 				continue
 			}
@@ -69,8 +69,8 @@ func (s *StartupVerifier) Run(ctx context.Context) (lost, damaged int, err error
 		}
 		damaged += len(soleCopies)
 		for _, m := range soleCopies {
-			if s.Damaged != nil {
-				s.Damaged(m)
+			if s.OnDamaged != nil {
+				s.OnDamaged(m)
 			}
 		}
 

@@ -21,7 +21,7 @@ func (r *repairRig) runStartupVerifier(i int) (lost, damaged int) {
 		View:    r.newestView,
 		Store:   r.stores[i],
 		Propose: r.propose,
-		Damaged: func(meta.InodeExtentPair) {
+		OnDamaged: func(meta.InodeExtentPair) {
 			reports++
 		},
 	}
@@ -100,11 +100,11 @@ func TestVerifyKeepsTheOnlyReadableReplica(t *testing.T) {
 	r.mustWrite(ino, 0, testBlocks(9, 1))
 	existsElsewhere := false
 	verifier := repair.StartupVerifier{
-		Self:      r.ids[1],
-		View:      r.newestView,
-		Store:     blockmem.New(),
-		Propose:   r.propose,
-		Elsewhere: func(context.Context, extent.Extent) bool { return existsElsewhere },
+		Self:            r.ids[1],
+		View:            r.newestView,
+		Store:           blockmem.New(),
+		Propose:         r.propose,
+		ExistsElsewhere: func(context.Context, extent.Extent) bool { return existsElsewhere },
 	}
 	for _, existsElsewhere = range []bool{false, true} {
 		lost, onlyHere, err := verifier.Run(ctx)

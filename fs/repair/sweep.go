@@ -39,21 +39,21 @@ type OrphanSweeper struct {
 	Store SweepableStore
 
 	// Latest returns the living sessions and then a view. Neither is older than the call.
-	Latest func(ctx context.Context) (sessions []uint64, v *meta.StateView, err error)
+	LatestView func(ctx context.Context) (sessions []uint64, v *meta.StateView, err error)
 	// Released returns when an index and all earlier ones are released, so that nobody reads an older state any more.
-	Released func(ctx context.Context, index uint64) error
+	AwaitRelease func(ctx context.Context, index uint64) error
 	// Rest is called between steps with the time that the last one has worked. It returns an error to end the sweep.
-	Rest func(ctx context.Context, worked time.Duration) error
+	Throttle func(ctx context.Context, worked time.Duration) error
 
 	State SweepState // only Pass changes it; Rest may read it
 }
 
 // SweepState is the progress of an OrphanSweeper. Another OrphanSweeper can continue from it.
 type SweepState struct {
-	Ended   time.Time       `json:"ended"`   // of the previous pass
-	Over    map[uint64]bool `json:"over"`    // sessions that were missing in the previous pass
-	Missing map[uint64]bool `json:"missing"` // sessions that are missing in this pass
-	After   blockstore.ID   `json:"after"`   // the last extent that this pass has checked; zero between passes
+	Ended         time.Time       `json:"ended"`   // of the previous pass
+	MissingBefore map[uint64]bool `json:"over"`    // sessions that were missing in the previous pass
+	Missing       map[uint64]bool `json:"missing"` // sessions that are missing in this pass
+	After         blockstore.ID   `json:"after"`   // the last extent that this pass has checked; zero between passes
 }
 
 const sweepStep = 1024 // extents per view
@@ -76,7 +76,7 @@ func (s *OrphanSweeper) Pass(ctx context.Context) (swept int, err error) {
 	// A pass that was interrupted keeps its position. Any other end begins a new one.
 	defer func() {
 		if ctx.Err() == nil && !errors.Is(err, fault.Busy) {
-			s.State = SweepState{Ended: time.Now().UTC(), Over: s.State.Missing}
+			s.State = SweepState{Ended: time.Now().UTC(), MissingBefore: s.State.Missing}
 		}
 	}()
 
@@ -112,7 +112,7 @@ func (s *OrphanSweeper) Pass(ctx context.Context) (swept int, err error) {
 func (s *OrphanSweeper) markMapped(ctx context.Context, batch []storedExtent) error {
 	compare := func(x storedExtent, id blockstore.ID) int { return bytes.Compare(x.id[:], id[:]) }
 	for pos := (meta.ExtentScanCursor{}); ; {
-		_, v, err := s.Latest(ctx)
+		_, v, err := s.LatestView(ctx)
 		if err != nil {
 			return err
 		}
@@ -128,7 +128,7 @@ func (s *OrphanSweeper) markMapped(ctx context.Context, batch []storedExtent) er
 		if err != nil || done {
 			return err
 		}
-		if err := s.Rest(ctx, time.Since(began)); err != nil {
+		if err := s.Throttle(ctx, time.Since(began)); err != nil {
 			return err
 		}
 	}
@@ -146,7 +146,7 @@ func (s *OrphanSweeper) sweepPart(ctx context.Context, part []storedExtent) (swe
 		return swept, err
 	}
 	s.State.After = part[len(part)-1].id
-	return swept, s.Rest(ctx, workTime)
+	return swept, s.Throttle(ctx, workTime)
 }
 
 // readOwners returns the extents that were not seen in a map, with their owners.
@@ -170,7 +170,7 @@ func (s *OrphanSweeper) readOwners(ctx context.Context, part []storedExtent) (li
 
 // deleteOrphans deletes the orphans of list, which was read from the store before.
 func (s *OrphanSweeper) deleteOrphans(ctx context.Context, list []pool.OrphanReplica) (int, error) {
-	sessions, v, err := s.Latest(ctx)
+	sessions, v, err := s.LatestView(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -182,7 +182,7 @@ func (s *OrphanSweeper) deleteOrphans(ctx context.Context, list []pool.OrphanRep
 	}
 
 	// A reader of an older state may still need these extents.
-	if err := s.Released(ctx, index); err != nil {
+	if err := s.AwaitRelease(ctx, index); err != nil {
 		return 0, err
 	}
 	return len(orphans), s.Store.Delete(ctx, orphans...)
@@ -200,7 +200,7 @@ func (s *OrphanSweeper) orphansOf(v *meta.StateView, sessions []uint64, list []p
 
 		// The session may be about to begin, so it counts as ended only in the next pass.
 		s.State.Missing[x.Note.Session] = true
-		if s.State.Over[x.Note.Session] {
+		if s.State.MissingBefore[x.Note.Session] {
 			ofEndedSessions = append(ofEndedSessions, x)
 		}
 	}

@@ -50,11 +50,11 @@ func (r *repairRig) endSession() {
 func (r *repairRig) newSweeper(i int) *repair.OrphanSweeper {
 	return &repair.OrphanSweeper{
 		Store: r.stores[i],
-		Latest: func(context.Context) ([]uint64, *meta.StateView, error) {
+		LatestView: func(context.Context) ([]uint64, *meta.StateView, error) {
 			return []uint64{r.session}, r.metaView(), nil
 		},
-		Released: func(context.Context, uint64) error { return nil },
-		Rest:     func(context.Context, time.Duration) error { return nil },
+		AwaitRelease: func(context.Context, uint64) error { return nil },
+		Throttle:     func(context.Context, time.Duration) error { return nil },
 	}
 }
 
@@ -193,8 +193,8 @@ func TestSweepWorksInSteps(t *testing.T) {
 
 	pauses := 0
 	waits := 0
-	sweeper.Rest = func(context.Context, time.Duration) error { pauses++; return nil }
-	sweeper.Released = func(_ context.Context, index uint64) error {
+	sweeper.Throttle = func(context.Context, time.Duration) error { pauses++; return nil }
+	sweeper.AwaitRelease = func(_ context.Context, index uint64) error {
 		waits++
 		if index != r.logIndex() {
 			t.Errorf("waits for %d at %d", index, r.logIndex())
@@ -207,7 +207,7 @@ func TestSweepWorksInSteps(t *testing.T) {
 	r.checkStoresMatchMaps(ino)
 
 	stopErr := errors.New("stop")
-	sweeper.Rest = func(context.Context, time.Duration) error { return stopErr }
+	sweeper.Throttle = func(context.Context, time.Duration) error { return stopErr }
 	if _, err := sweeper.Pass(ctx); !errors.Is(err, stopErr) {
 		t.Fatal(err)
 	}
@@ -228,7 +228,7 @@ func TestSweepContinuesAfterARestart(t *testing.T) {
 		runCtx, stop := context.WithCancel(ctx)
 		sweeper := r.newSweeper(0)
 		sweeper.State = saved
-		sweeper.Rest = func(context.Context, time.Duration) error { stop(); return runCtx.Err() }
+		sweeper.Throttle = func(context.Context, time.Duration) error { stop(); return runCtx.Err() }
 		if n, err := sweeper.Pass(runCtx); n != want {
 			t.Errorf("run %d: %d swept, %v", run, n, err)
 		}
@@ -281,7 +281,7 @@ func TestSweepDeletesNothingAfterAnError(t *testing.T) {
 			sweeper.Store = unreadableStore{SweepableStore: healthy.Store, ownerErr: injectedErr}
 		},
 		"the state cannot be read": func() {
-			sweeper.Latest = func(context.Context) ([]uint64, *meta.StateView, error) {
+			sweeper.LatestView = func(context.Context) ([]uint64, *meta.StateView, error) {
 				return nil, nil, injectedErr
 			}
 		},

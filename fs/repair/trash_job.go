@@ -17,7 +17,7 @@ func (j *Jobs) trashJob() job.Job {
 		Running: func() time.Duration { return time.Since(began) },
 		View:    j.repairer.opts.View,
 		Members: j.hooks.Roster,
-		Cramped: j.hooks.Cramped,
+		Cramped: j.hooks.MetadataFull,
 		Open:    j.openFiles,
 		Recall:  j.repairer.Recall,
 		Propose: func(ctx context.Context, op meta.Op) (meta.Result, error) {
@@ -30,7 +30,7 @@ func (j *Jobs) trashJob() job.Job {
 		Now:     time.Now,
 		Changes: &j.Trash,
 		Size:    j.hooks.TrashSize,
-		Gain:    j.hooks.Gain,
+		Gain:    j.hooks.FreeableSpace,
 	}
 
 	marker := &trash.OpenFileMarker{

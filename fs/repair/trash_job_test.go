@@ -39,13 +39,13 @@ func TestAbsentMountDoesNotKeepOldTrash(t *testing.T) {
 	}
 
 	_, open, later := createAndRemove(), createAndRemove(), r.createFile("later", twoCopies)
-	lastReport := repair.PeerSyncWatermarks{Session: 2, Acked: r.logIndex(), Held: []meta.Ino{open}}
+	lastReport := repair.PeerSyncWatermarks{Session: 2, Acked: r.logIndex(), OpenOrphans: []meta.Ino{open}}
 	r.mustApply(meta.Unlink{Dir: meta.Root, Name: "later"})
 	r.emptyTrash()
 
 	for range 2 {
 		reports := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.logIndex()}, lastReport}
-		absent := repair.AbsentSession{Session: 2, Unseen: lastReport.Acked + 1}
+		absent := repair.AbsentSession{Session: 2, FirstUnseen: lastReport.Acked + 1}
 		if err := r.ReapOrphans(ctx, reports, []uint64{1, 2}, absent); err != nil {
 			t.Fatal(err)
 		}

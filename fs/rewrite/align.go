@@ -182,7 +182,7 @@ func (rw *Rewriter) planAlignments(
 			return nil, err
 		}
 		if len(holders) < len(newHolders) { // this file's layout needs fewer replicas
-			if newHolders, err = placement.ChooseKeepers(rw.repairOpts.Pick(file.Layout, nil), members, newHolders,
+			if newHolders, err = placement.ChooseKeepers(rw.repairOpts.PolicyFor(file.Layout, nil), members, newHolders,
 				len(holders)); err != nil {
 				continue
 			}
@@ -198,14 +198,14 @@ func (rw *Rewriter) planAlignments(
 		}
 		p := repair.CopyPlan{
 			UnderReplicated: meta.UnderReplicated{Ino: record.Ino, Extent: e},
-			New:             repair.Without(newHolders, holders),
+			NewHolders:      repair.Without(newHolders, holders),
 		}
-		if len(repair.Without(p.New, holdersOf(shared, e.Span))) > 0 {
+		if len(repair.Without(p.NewHolders, holdersOf(shared, e.Span))) > 0 {
 			continue // the new holders lack some of this file's blocks
 		}
 
 		e.Location.Peers = slices.Clone(newHolders)
-		p.Next = []extent.Extent{e}
+		p.NewExtents = []extent.Extent{e}
 		plans = append(plans, p)
 	}
 	return plans, nil

@@ -234,7 +234,7 @@ func (rw *Rewriter) chooseMoves(
 
 	// A peer with pending deletions in an extent would delete its new replica too.
 	moves = slices.DeleteFunc(moves, func(m *replicaMove) bool {
-		cancelled := !m.followsPriorMove && !m.isPacked && slices.Contains(m.Dropping, m.to)
+		cancelled := !m.followsPriorMove && !m.isPacked && slices.Contains(m.PendingDeleters, m.to)
 		if cancelled {
 			plan.Undo(m.candidate, m.from, m.to)
 			delete(opts.Shared.movesByExtent, m.Extent.Span.Extent)
@@ -272,7 +272,7 @@ func (rw *Rewriter) canMove(
 		return true, nil
 	}
 	var err error
-	m.Pieces, err = counts.Count(v, m.UnderReplicated)
+	m.PieceCount, err = counts.Count(v, m.UnderReplicated)
 	if err != nil {
 		return false, err
 	}
@@ -293,7 +293,7 @@ func (rw *Rewriter) canMove(
 	return !m.isShared || opts.Shared.beginMove(m.Extent.Span.Extent), nil
 }
 
-// notePendingDeletes sets Dropping in each move whose destination has yet to delete parts of the extent.
+// notePendingDeletes sets PendingDeleters in each move whose destination has yet to delete parts of the extent.
 func (rw *Rewriter) notePendingDeletes(v *meta.StateView, moves []*replicaMove) error {
 	byPeer := map[cluster.PeerID]map[blockstore.ID][]*repair.CopyPlan{}
 	for _, m := range moves {
@@ -304,7 +304,7 @@ func (rw *Rewriter) notePendingDeletes(v *meta.StateView, moves []*replicaMove) 
 		byPeer[m.to][id] = append(byPeer[m.to][id], &m.CopyPlan)
 	}
 	for id, plans := range byPeer {
-		if err := repair.FindDropping(v, id, plans); err != nil {
+		if err := repair.FindPendingDeleters(v, id, plans); err != nil {
 			return err
 		}
 	}
@@ -329,7 +329,7 @@ func (rw *Rewriter) moveBatch(ctx context.Context, opts BalanceOptions, moves []
 		}
 		leaving := []cluster.PeerID{m.from}
 		remaining := append(repair.AvailablePeers(members, repair.Without(m.Extent.Holders(), leaving)), m.to)
-		return &m.CopyPlan, []*repair.DropRequest{{Extent: m.Extent, Going: leaving, Stay: remaining}}
+		return &m.CopyPlan, []*repair.DropRequest{{Extent: m.Extent, Drop: leaving, Keep: remaining}}
 	})
 
 	rw.commitMoves(ctx, moves)
@@ -383,7 +383,7 @@ func (rw *Rewriter) commitMoves(ctx context.Context, moves []*replicaMove) {
 		default:
 			next := m.Extent
 			next.Location.Peers = m.newHolders()
-			m.Next = []extent.Extent{next}
+			m.NewExtents = []extent.Extent{next}
 			plans = append(plans, &m.CopyPlan)
 		}
 	}

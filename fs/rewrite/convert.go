@@ -326,7 +326,7 @@ func (rw *Rewriter) makeStripe(
 ) (int64, error) {
 	layout := pending.Layout
 	pieces := pending.Pieces
-	far, err := rw.repairer.StripeHolders(layout, pieces)
+	far, err := rw.repairer.OffsiteStripeHolders(layout, pieces)
 	if err != nil {
 		return 0, err
 	}
@@ -361,7 +361,7 @@ func (rw *Rewriter) makeStripe(
 		Peers:  s.Peers,
 		Key:    s.Key,
 	}
-	err = rw.repairer.SendStripe(ctx, &op.Stripe, owner, far...)
+	err = rw.repairer.CopyStripeOffsite(ctx, &op.Stripe, owner, far...)
 	op.Stripe.Far = far
 	if err != nil {
 		rw.deleteShardsLater(&op.Stripe)

@@ -43,7 +43,7 @@ func (rw *Rewriter) commitStripe(
 		rw.deleteShardsLater(&op.Stripe)
 		return err
 	}
-	_, err := rw.repairOpts.ProposeUnder(ctx, session, op)
+	_, err := rw.repairOpts.ProposeInSession(ctx, session, op)
 	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) {
 		rw.deleteShardsLater(&op.Stripe)
 	}

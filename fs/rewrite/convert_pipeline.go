@@ -39,7 +39,7 @@ func (c *conversionRun) beginStripe(
 
 	// Write one stripe at a time under foreground load, and on a nearly full drive, where concurrent stripes could
 	// compete for the last free space until all of them fail.
-	_, pickErr := striping.PickPeers(c.repairOpts.Pick(layout, nil), c.repairOpts.Members(), layout,
+	_, pickErr := striping.PickPeers(c.repairOpts.PolicyFor(layout, nil), c.repairOpts.Members(), layout,
 		inFlightStripesMax*shardBlocks)
 	serial := pickErr != nil || (c.opts.Files == nil && c.loadYielder.IsBusy())
 	othersBytesMax := inFlightBytesMax - stripe.shardBytes

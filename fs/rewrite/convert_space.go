@@ -50,7 +50,8 @@ func (rw *Rewriter) checkStripeSpace(
 	}
 
 	fits := func(peers []cluster.PeerID) error {
-		_, err := striping.PickPeers(rw.repairOpts.Pick(layout, nil), placement.AssumeRoomOn(members, peers), layout,
+		policy := rw.repairOpts.PolicyFor(layout, nil)
+		_, err := striping.PickPeers(policy, placement.AssumeRoomOn(members, peers), layout,
 			shardBlocks)
 		return err
 	}

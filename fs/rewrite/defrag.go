@@ -195,7 +195,7 @@ func (rw *Rewriter) findRanges(ino meta.Ino, off int64) (w defragWindow, ranges 
 	}
 
 	layout := w.file.Layout
-	policy := rw.repairOpts.Pick(layout, nil)
+	policy := rw.repairOpts.PolicyFor(layout, nil)
 	members := placement.ExcludeMaintenance(rw.repairOpts.Members())
 	for _, run := range w.rangesBetween(boundaries) {
 		s := defragRange{old: run}
@@ -205,7 +205,7 @@ func (rw *Rewriter) findRanges(ino meta.Ino, off int64) (w defragWindow, ranges 
 		}
 		picked, _, err := policy.Pick(members, placement.TargetCopies(layout, countOnSiteMembers(&members)),
 			layout.Unit(), nil)
-		far, farErr := rw.repairer.FarHolders(layout, run)
+		far, farErr := rw.repairer.OffsiteHolders(layout, run)
 		peers := append(picked, far...)
 		if err == nil && farErr == nil && mayReplace(members, layout, run, peers) && s.fits(members, peers) {
 			ranges = append(ranges, s)
@@ -269,7 +269,7 @@ func (rw *Rewriter) rewriteRange(ctx context.Context, file meta.Inode, s defragR
 			return fault.New("defragment", fault.Unreachable, "%s could not sync it", id.Short())
 		}
 	}
-	return rw.repairer.Replace(ctx, &plan, meta.ReplaceExtents{Ino: file.Ino, Old: old, New: plan.Next})
+	return rw.repairer.Replace(ctx, &plan, meta.ReplaceExtents{Ino: file.Ino, Old: old, New: plan.NewExtents})
 }
 
 // writeReplacement writes the extents that will replace old. It also copies them to the off-site peers that hold any
@@ -277,7 +277,7 @@ func (rw *Rewriter) rewriteRange(ctx context.Context, file meta.Inode, s defragR
 func (rw *Rewriter) writeReplacement(
 	ctx context.Context, old extent.Map, data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) ([]pool.WrittenExtent, error) {
-	far, err := rw.repairer.FarHolders(layout, old)
+	far, err := rw.repairer.OffsiteHolders(layout, old)
 	if err != nil {
 		return nil, err
 	}
@@ -285,7 +285,7 @@ func (rw *Rewriter) writeReplacement(
 	if err != nil {
 		return nil, err
 	}
-	return pieces, rw.repairer.CopyFar(ctx, pieces, owner, far)
+	return pieces, rw.repairer.CopyOffsite(ctx, pieces, owner, far)
 }
 
 // countOnSiteMembers returns the number of on-site members whose replicas count towards redundancy.

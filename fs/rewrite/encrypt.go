@@ -154,7 +154,7 @@ func (e *encryptionRun) encryptBatch(
 		plan.Extent = piece.Extent
 		if next, known := e.newExtentsBySpan[span]; known {
 			plan.reusesExtents = true
-			plan.Next = shiftExtentsTo(next, piece.Extent)
+			plan.NewExtents = shiftExtentsTo(next, piece.Extent)
 		} else if plan.isShared && spansInBatch[span] {
 			postponed = append(postponed, piece)
 			continue
@@ -187,7 +187,7 @@ func (e *encryptionRun) encryptBatch(
 		if plan.Err == nil {
 			bytes += span.Bytes()
 			if plan.isShared {
-				e.newExtentsBySpan[span] = plan.Next
+				e.newExtentsBySpan[span] = plan.NewExtents
 			}
 			continue
 		}
@@ -264,13 +264,13 @@ func (e *encryptionRun) writeEncrypted(ctx context.Context, plan *extentEncrypti
 
 // commit switches the file to the new extents, provided that all their holders have synced them.
 func (e *encryptionRun) commit(ctx context.Context, plan *extentEncryptionPlan, synced map[cluster.PeerID]bool) error {
-	for _, id := range plan.New {
+	for _, id := range plan.NewHolders {
 		if !synced[id] {
 			e.repairer.Discard(&plan.CopyPlan)
 			return fault.New("encrypt", fault.Unreachable, "%s could not sync it", id.Short())
 		}
 	}
-	op := meta.ReplaceExtents{Ino: plan.Ino, Old: []extent.Extent{plan.Extent}, New: plan.Next}
+	op := meta.ReplaceExtents{Ino: plan.Ino, Old: []extent.Extent{plan.Extent}, New: plan.NewExtents}
 	if plan.isShared {
 		return e.repairer.Replace(ctx, &plan.CopyPlan,
 			meta.ReplaceSharedExtents{ReplaceExtents: op, Again: plan.reusesExtents})

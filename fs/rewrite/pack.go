@@ -155,7 +155,7 @@ func (rw *Rewriter) writePack(ctx context.Context, pack *pendingPack) (int, erro
 		return 0, err
 	}
 
-	r, err := rw.repairOpts.ProposeUnder(ctx, owner.Session,
+	r, err := rw.repairOpts.ProposeInSession(ctx, owner.Session,
 		meta.PackSmallFiles{Span: written.Span, Location: written.Location, Pieces: pieces})
 	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) {
 		// The op was rejected. After other errors its outcome is unknown, so the pack is left to the sweep.
@@ -198,7 +198,7 @@ func (rw *Rewriter) checkFreeSpace(peers []cluster.PeerID, blocks uint32) error 
 				others = append(others, p.ID)
 			}
 		}
-		if _, _, err := rw.repairOpts.Pick(placement.Layout{}, nil).Pick(view, 1, blocks, others); err != nil {
+		if _, _, err := rw.repairOpts.PolicyFor(placement.Layout{}, nil).Pick(view, 1, blocks, others); err != nil {
 			return fault.Wrap("pack on "+id.Short(), err)
 		}
 	}
@@ -224,7 +224,7 @@ func (rw *Rewriter) writeAndVerify(
 	}
 
 	pieces := []pool.WrittenExtent{written}
-	err = rw.repairer.CopyFar(ctx, pieces, owner, far)
+	err = rw.repairer.CopyOffsite(ctx, pieces, owner, far)
 	return pieces[0], err
 }
 
@@ -251,6 +251,6 @@ func (rw *Rewriter) unpack(ctx context.Context, m *replicaMove) error {
 		return err
 	}
 	m.Session = owner.Session
-	m.Next = []extent.Extent{{Off: e.Off, Span: written.Span, Location: written.Location, Tail: e.Tail}}
+	m.NewExtents = []extent.Extent{{Off: e.Off, Span: written.Span, Location: written.Location, Tail: e.Tail}}
 	return nil
 }

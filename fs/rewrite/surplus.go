@@ -90,12 +90,12 @@ func (rw *Rewriter) dropSurplusWhere(
 // planSurplusDrop returns the plan that drops the surplus replicas of s.
 func (rw *Rewriter) planSurplusDrop(members cluster.View, s meta.UnderReplicated, file meta.Inode) repair.CopyPlan {
 	next := s.Extent
-	keep, err := placement.ChooseKeepers(rw.repairOpts.Pick(file.Layout, nil), placement.WithoutFar(members),
+	keep, err := placement.ChooseKeepers(rw.repairOpts.PolicyFor(file.Layout, nil), placement.WithoutFar(members),
 		next.Location.Peers, s.Want)
 	if err == nil {
 		next.Location.Peers, err = keptHolders(members, s.Goal, next.Location.Peers, keep)
 	}
-	return repair.CopyPlan{UnderReplicated: s, Next: []extent.Extent{next}, Err: err}
+	return repair.CopyPlan{UnderReplicated: s, NewExtents: []extent.Extent{next}, Err: err}
 }
 
 // switchHolders commits plans that copy no data, and only change which existing replicas a record refers to. Each plan
@@ -112,10 +112,10 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.CopyPlan, 
 			if p.Err == nil {
 				p.Err = rw.moveRate.Wait(ctx, p.Extent.Span.Bytes())
 			}
-			remaining := p.Next[0].Location.Peers
+			remaining := p.NewExtents[0].Location.Peers
 			// The on-site replicas suffice, so an off-site replica is verified only if the plan adds it.
 			if !checker.NeedsFar(p.Goal) {
-				remaining = repair.Without(remaining, repair.Without(checker.FarMembers(), p.New))
+				remaining = repair.Without(remaining, repair.Without(checker.FarMembers(), p.NewHolders))
 			}
 			return p, []*repair.DropRequest{repair.NewDropRequest(p.Extent, remaining...)}
 		})

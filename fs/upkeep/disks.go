@@ -40,8 +40,8 @@ func (sm *StoreMaintainer) pruneOutdated(
 	stored, capacity, reserve := sm.Blocks.Measure()
 	pruner := repair.OutdatedCopyPruner{
 		ReturnedReplicaRegistrar: sm.newReplicaRegistrar(),
-		Gate:                     sm.DropCheck,
-		Latest:                   sm.releasedView,
+		DropCheck:                sm.DropCheck,
+		LatestView:               sm.releasedView,
 	}
 	return pruner.Prune(ctx, spans, capacity/repairSpaceDivisor-(capacity-reserve-stored), drop)
 }
@@ -153,7 +153,7 @@ func (sm *StoreMaintainer) reclaimReturnedDisks(ctx context.Context) {
 			return
 		}
 		began := time.Now()
-		surveyed := !sm.MissingDetector.IsWalking()
+		surveyed := !sm.MissingDetector.IsScanning()
 		n, deferred, err := sm.reclaimWithoutVerify(ctx)
 		total += n
 		if n > 0 || (err != nil && sm.Blocks.Failed() == nil) {
@@ -183,7 +183,11 @@ func (sm *StoreMaintainer) AddDisks(settings []disks.DiskSpec) {
 // hold the only replica of some data.
 func (sm *StoreMaintainer) RemoveDisk(ctx context.Context, d disks.DiskInfo, force bool) error {
 	if !force && !d.First && (d.State == disks.Missing || d.State == disks.Failed) {
-		audit := &repair.PreRemovalReplicaAudit{Gate: sm.DropCheck, View: sm.Store.NewestFullView, Tries: auditTries}
+		audit := &repair.PreRemovalReplicaAudit{
+			DropCheck: sm.DropCheck,
+			View:      sm.Store.NewestFullView,
+			MaxTries:  auditTries,
+		}
 		audit.Find = func(
 			v *meta.StateView, at meta.ExtentScanCursor,
 		) ([]*repair.DropRequest, meta.ExtentScanCursor, bool, error) {

@@ -51,11 +51,11 @@ func (sm *StoreMaintainer) ServeSuspect(
 // newHealer returns the healer of this peer's own replicas.
 func (sm *StoreMaintainer) newHealer() *repair.LocalReplicaRepairer {
 	return &repair.LocalReplicaRepairer{
-		Self:   sm.ID.ID(),
-		Store:  failedDiskSalvageStore{sm.Blocks, sm},
-		Read:   sm.readFromMembers,
-		Intact: sm.IntactBlocks,
-		Latest: func(ctx context.Context) (*meta.StateView, error) {
+		Self:         sm.ID.ID(),
+		Store:        failedDiskSalvageStore{sm.Blocks, sm},
+		Read:         sm.readFromMembers,
+		IntactBlocks: sm.IntactBlocks,
+		LatestView: func(ctx context.Context) (*meta.StateView, error) {
 			if !sm.Started.Load() {
 				return nil, fault.New("heal", fault.Busy, "starting")
 			}
@@ -64,13 +64,13 @@ func (sm *StoreMaintainer) newHealer() *repair.LocalReplicaRepairer {
 			_, v, err := sm.latestView(ctx)
 			return v, err
 		},
-		Members:   sm.Roster.View,
-		Propose:   sm.Store.Apply,
-		MoveShard: sm.MoveShard,
-		Elsewhere: sm.MissingDetector.Elsewhere,
-		Survey:    sm.MissingDetector.RequestSurvey,
-		Log:       sm.Log,
-		Told:      sm.reportBadReplica,
+		Members:         sm.Roster.View,
+		Propose:         sm.Store.Apply,
+		MoveShard:       sm.MoveShard,
+		ExistsElsewhere: sm.MissingDetector.ExistsElsewhere,
+		RequestSurvey:   sm.MissingDetector.RequestSurvey,
+		Log:             sm.Log,
+		OnEvent:         sm.reportBadReplica,
 	}
 }
 

@@ -56,7 +56,7 @@ func (sm *StoreMaintainer) auditLeavingMembers(ctx context.Context) error {
 
 // startMemberAudit starts the audit of a member. The returned function stops the audit and discards its progress.
 func (sm *StoreMaintainer) startMemberAudit(ctx context.Context, id cluster.PeerID) (stop func()) {
-	audit := &repair.PreRemovalReplicaAudit{Gate: sm.DropCheck, View: sm.Store.NewestFullView}
+	audit := &repair.PreRemovalReplicaAudit{DropCheck: sm.DropCheck, View: sm.Store.NewestFullView}
 	audit.Find = func(
 		v *meta.StateView, at meta.ExtentScanCursor,
 	) ([]*repair.DropRequest, meta.ExtentScanCursor, bool, error) {
@@ -83,7 +83,7 @@ func (sm *StoreMaintainer) dropRequests(
 	leavingPeers := []cluster.PeerID{id}
 	for _, replica := range replicas {
 		remainingPeers := repair.AvailablePeers(members, repair.Without(replica.Extent.Location.Peers, leavingPeers))
-		list = append(list, &repair.DropRequest{Extent: replica.Extent, Going: leavingPeers, Stay: remainingPeers})
+		list = append(list, &repair.DropRequest{Extent: replica.Extent, Drop: leavingPeers, Keep: remainingPeers})
 	}
 	return list
 }
@@ -103,9 +103,9 @@ func (sm *StoreMaintainer) Verification(id string) *cluster.Verification {
 	}
 	p := a.(*repair.PreRemovalReplicaAudit).Progress()
 	v := &cluster.Verification{DoneBytes: p.Bytes, TotalBytes: p.Total, Done: p.Done}
-	if p.Waits != nil {
-		v.Problem = strings.TrimPrefix(fault.Text(p.Waits), "verify: ")
-		v.Healing = errors.Is(p.Waits, fault.Busy)
+	if p.LastErr != nil {
+		v.Problem = strings.TrimPrefix(fault.Text(p.LastErr), "verify: ")
+		v.Healing = errors.Is(p.LastErr, fault.Busy)
 	}
 	return v
 }

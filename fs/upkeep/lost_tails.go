@@ -20,12 +20,12 @@ const (
 
 func (sm *StoreMaintainer) newTailChecker() *repair.LostFileTailChecker {
 	return &repair.LostFileTailChecker{
-		Self:    sm.ID.ID(),
-		View:    sm.Store.NewestFullView,
-		Store:   sm.Blocks,
-		Propose: sm.Store.Apply,
-		Recall:  sm.Recall,
-		Whole:   func() bool { return sm.Blocks.AllDisksInUse() && sm.Blocks.UnreadPages() == 0 },
+		Self:             sm.ID.ID(),
+		View:             sm.Store.NewestFullView,
+		Store:            sm.Blocks,
+		Propose:          sm.Store.Apply,
+		Recall:           sm.Recall,
+		AllDisksReadable: func() bool { return sm.Blocks.AllDisksInUse() && sm.Blocks.UnreadPages() == 0 },
 	}
 }
 

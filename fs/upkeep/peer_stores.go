@@ -26,7 +26,7 @@ const (
 
 const (
 	conditionBytesMax = 64 << 10        // maximum size of a storeConditionMessage
-	confirmLossAfter  = 5 * time.Second // see repair.ReplicaDropSafetyCheck.Confirm
+	confirmLossAfter  = 5 * time.Second // see repair.ReplicaDropSafetyCheck.ConfirmLossAfter
 )
 
 var (

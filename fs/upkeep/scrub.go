@@ -23,17 +23,17 @@ func (sm *StoreMaintainer) StartScrub() {
 
 func (sm *StoreMaintainer) newScrubber() *repair.Scrubber {
 	return &repair.Scrubber{
-		Self:    sm.ID.ID(),
-		Store:   sm.Blocks,
-		Disks:   sm.Blocks,
-		Latest:  sm.Healer.Latest,
-		View:    sm.Store.NewestFullView,
-		Suspect: sm.Healer.Suspect,
-		Rotten:  sm.Healer.SuspectRotten,
-		Stored:  func() int64 { return sm.Blocks.Usage().Live },
-		Burst:   sm.Window,
-		Index:   sm.VerifyMetadata,
-		Finish:  sm.Checkpoints.RenewCopies,
+		Self:           sm.ID.ID(),
+		Store:          sm.Blocks,
+		Disks:          sm.Blocks,
+		LatestView:     sm.Healer.LatestView,
+		View:           sm.Store.NewestFullView,
+		OnMissing:      sm.Healer.Suspect,
+		OnRotten:       sm.Healer.SuspectRotten,
+		StoredBytes:    func() int64 { return sm.Blocks.Usage().Live },
+		Window:         sm.Window,
+		VerifyMetadata: sm.VerifyMetadata,
+		OnPassEnd:      sm.Checkpoints.RenewCopies,
 		Load: func() (st repair.ScrubState, err error) {
 			b, err := os.ReadFile(filepath.Join(sm.Data.Path, scrubFile))
 			if errors.Is(err, os.ErrNotExist) {

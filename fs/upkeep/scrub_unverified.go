@@ -53,7 +53,7 @@ func (sm *StoreMaintainer) ScrubLeft() cluster.ScrubMinutesLeft {
 	stored := sm.Blocks.Usage().Live
 	left := int64(passes-st.Passes) * stored
 	if st.Running {
-		left -= min(stored, st.Looked)
+		left -= min(stored, st.BytesRead)
 	}
 
 	rate := sm.scrubEstimator.rate.Load()
@@ -78,7 +78,7 @@ func (e *scrubTimeLeftEstimator) measure(st repair.ScrubState) {
 		e.baselineAt = time.Now()
 		e.baseline = st
 	} else if spent := time.Since(e.baselineAt); spent >= time.Second {
-		e.rate.Store(int64(float64(st.Looked-e.baseline.Looked) / spent.Seconds()))
+		e.rate.Store(int64(float64(st.BytesRead-e.baseline.BytesRead) / spent.Seconds()))
 	}
 }
 
@@ -102,7 +102,7 @@ func (sm *StoreMaintainer) requireFullScrub() error {
 	sm.scrubRequired.Store(true)
 	st := sm.Scrubber.State()
 	sm.scrubEstimator.targetPasses.Store(passesAfterFullScrub(st))
-	return sm.saveUnverified(pendingScrubMarker{passesAfterFullScrub(st), st.Ever})
+	return sm.saveUnverified(pendingScrubMarker{passesAfterFullScrub(st), st.FoundEver})
 }
 
 // passesAfterFullScrub returns the value that st.Passes will have after the first pass that has not started yet.
@@ -130,7 +130,7 @@ func (sm *StoreMaintainer) scrubReturnedDisks() error {
 	changes := sm.diskChanges.Load() + 1
 	// Either the marker or scrubFile may have been damaged or lost.
 	markerInvalid := marker.targetPasses == 0 || marker.targetPasses > st.Passes+2
-	if exists && (markerInvalid || (changes != sm.checkedDiskChanges && st.Ever != marker.settledFindings)) {
+	if exists && (markerInvalid || (changes != sm.checkedDiskChanges && st.FoundEver != marker.settledFindings)) {
 		return sm.requireFullScrub()
 	}
 
@@ -149,7 +149,7 @@ func (sm *StoreMaintainer) scrubReturnedDisks() error {
 	case !healerIdle:
 		return nil
 	case st.Passes < marker.targetPasses:
-		return sm.saveUnverified(pendingScrubMarker{marker.targetPasses, st.Ever})
+		return sm.saveUnverified(pendingScrubMarker{marker.targetPasses, st.FoundEver})
 	}
 
 	err := disk.Remove(sm.Data.PartPath(unverifiedFile))

@@ -58,10 +58,10 @@ func newMaintainerWithLostIndex(t *testing.T, secondDiskAway bool) *StoreMaintai
 // unverifiedAt gives the maintainer a scrub in the given state, and reports whether the store is still unverified.
 func unverifiedAt(t *testing.T, maintainer *StoreMaintainer, st repair.ScrubState) bool {
 	maintainer.Scrubber = &repair.Scrubber{
-		Disks:  maintainer.Blocks,
-		Stored: func() int64 { return maintainer.Blocks.Usage().Live },
-		Load:   func() (repair.ScrubState, error) { return st, nil },
-		Save:   func(repair.ScrubState) error { return nil },
+		Disks:       maintainer.Blocks,
+		StoredBytes: func() int64 { return maintainer.Blocks.Usage().Live },
+		Load:        func() (repair.ScrubState, error) { return st, nil },
+		Save:        func(repair.ScrubState) error { return nil },
 	}
 	must(t, maintainer.scrubReturnedDisks())
 	return maintainer.Unverified()
@@ -90,7 +90,7 @@ func TestHalfFinishedScrubVerifiesNoDisk(t *testing.T) {
 func TestScrubVerifiesNothingWhileADiskIsAwaited(t *testing.T) {
 	maintainer := newMaintainerWithLostIndex(t, true)
 	if !unverifiedAt(t, maintainer, repair.ScrubState{}) ||
-		!unverifiedAt(t, maintainer, repair.ScrubState{Passes: 1, Ever: 9}) {
+		!unverifiedAt(t, maintainer, repair.ScrubState{Passes: 1, FoundEver: 9}) {
 		t.Error("a pass without one of the disks has verified the store")
 	}
 }

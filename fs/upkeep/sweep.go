@@ -81,14 +81,14 @@ func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
 		}
 
 		isFullPass := sm.sweeper.State.After == blockstore.ID{}
-		endedBefore := sm.sweeper.State.Over
+		endedBefore := sm.sweeper.State.MissingBefore
 		swept, err := sm.sweeper.Pass(ctx)
 		sm.saveSweep()
 		if err == nil && isFullPass {
 			schedule.notePass()
 		}
 
-		for session := range sm.sweeper.State.Over {
+		for session := range sm.sweeper.State.MissingBefore {
 			if !endedBefore[session] { // the next pass can delete its extents
 				schedule.passesDue = max(schedule.passesDue, 1)
 			}
@@ -196,7 +196,7 @@ func (sm *StoreMaintainer) AreReferenced(ctx context.Context, orphans []pool.Orp
 	return repair.AreReferenced(v, orphans)
 }
 
-// pauseSweep implements repair.OrphanSweeper.Rest. It saves the progress, throttles the pass, and interrupts it when
+// pauseSweep implements repair.OrphanSweeper.Throttle. It saves the progress, slows the pass, and interrupts it when
 // the maintenance window closes.
 func (sm *StoreMaintainer) pauseSweep(ctx context.Context, worked time.Duration) error {
 	if time.Since(sm.sweepSavedAt) >= saveSweepInterval {

@@ -8,7 +8,7 @@ import (
 	"dfs/net/fault"
 )
 
-// latestViewFunc is the type of repair.OrphanSweeper.Latest.
+// latestViewFunc is the type of repair.OrphanSweeper.LatestView.
 type latestViewFunc = func(context.Context) ([]uint64, *meta.StateView, error)
 
 // blockSweepIfRestored wraps latest so that it fails while this peer may have been restored from a backup. After a

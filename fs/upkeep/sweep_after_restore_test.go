@@ -37,7 +37,7 @@ func TestSweepIsBlockedWhileStateMayBeRestored(t *testing.T) {
 		Blocks:       store,
 	}
 	maintainer.sweeper.Store = store
-	maintainer.sweeper.Latest = maintainer.blockSweepIfRestored(
+	maintainer.sweeper.LatestView = maintainer.blockSweepIfRestored(
 		func(context.Context) ([]uint64, *meta.StateView, error) { return nil, nil, sweepRanErr })
 
 	requireSweepErr := func(when string, want error) {

@@ -30,7 +30,7 @@ func (sm *StoreMaintainer) resumeSweep(pause time.Duration) time.Time {
 	// Replicas made by repair have session 0. If the data directory was restored from a backup, an additional disk may
 	// hold such replicas of newer files. Keep them for a full pause in this daemon, so that the restore is detected
 	// first.
-	delete(st.Over, 0)
+	delete(st.MissingBefore, 0)
 	sm.sweeper.State = st
 	return now.Add(max(0, pause-now.Sub(st.Ended))) // monotonic, so unaffected by changes of the wall clock
 }

@@ -136,11 +136,11 @@ func Open(deps Dependencies, opts disks.Options) (_ *StoreMaintainer, err error)
 	sm.delayedEvents.delaying = !sm.Blocks.AllDisksInUse()
 	sm.Pool.RecordStart(sm.ID.ID(), sm.Blocks.Losses())
 	sm.DropCheck = &repair.ReplicaDropSafetyCheck{
-		Holders: sm,
-		Pool:    sm.Pool,
-		Members: sm.Roster.View,
-		Indexed: sm.indexedBlocks,
-		Confirm: confirmLossAfter,
+		Stores:           sm,
+		Pool:             sm.Pool,
+		Members:          sm.Roster.View,
+		IndexedBlocks:    sm.indexedBlocks,
+		ConfirmLossAfter: confirmLossAfter,
 	}
 	sm.Healer = sm.newHealer()
 	sm.Scrubber = sm.newScrubber() // uses the healer
@@ -151,26 +151,28 @@ func Open(deps Dependencies, opts disks.Options) (_ *StoreMaintainer, err error)
 	sm.loggedFlusher.Propose = sm.confirmLogged
 	sm.freedDeleter = repair.FreedBlockDeleter{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Store: sm.Blocks}
 	sm.sweeper = repair.OrphanSweeper{
-		Store:    sm.Blocks,
-		Latest:   sm.blockSweepIfRestored(sm.latestView),
-		Released: sm.Store.AwaitReleasedUpTo,
-		Rest:     sm.pauseSweep,
+		Store:        sm.Blocks,
+		LatestView:   sm.blockSweepIfRestored(sm.latestView),
+		AwaitRelease: sm.Store.AwaitReleasedUpTo,
+		Throttle:     sm.pauseSweep,
 	}
 	return sm, nil
 }
 
 func (sm *StoreMaintainer) newMissingDetector() *repair.MissingReplicaDetector {
 	return &repair.MissingReplicaDetector{
-		Self:    sm.ID.ID(),
-		View:    sm.Store.NewestFullView,
-		Live:    func(ctx context.Context, id blockstore.ID) (blockset.Set, error) { return sm.Blocks.Live(ctx, id) },
-		Propose: sm.Store.Apply,
-		Damaged: sm.reportDamaged,
-		Wait:    func() bool { return sm.surveysReadOnly.Load() || sm.Blocks.IsAwaitingDisk() },
-		Refused: sm.loggedFlusher.Refused,
+		Self: sm.ID.ID(),
+		View: sm.Store.NewestFullView,
+		Live: func(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
+			return sm.Blocks.Live(ctx, id)
+		},
+		Propose:      sm.Store.Apply,
+		OnDamaged:    sm.reportDamaged,
+		AwaitingDisk: func() bool { return sm.surveysReadOnly.Load() || sm.Blocks.IsAwaitingDisk() },
+		StoreRefuses: sm.loggedFlusher.Refused,
 
-		Returning: func() bool { return sm.Blocks.BeginReclaim() != nil },
-		Elsewhere: func(ctx context.Context, e extent.Extent) bool {
+		RegisteringDisk: func() bool { return sm.Blocks.BeginReclaim() != nil },
+		ExistsElsewhere: func(ctx context.Context, e extent.Extent) bool {
 			return newOtherHolderCheck(sm.Roster.View(), sm.ExamineAt)(ctx, e)
 		},
 	}
@@ -256,14 +258,14 @@ func (sm *StoreMaintainer) verifyAfterStart(ctx context.Context) bool {
 	}
 
 	v := repair.StartupVerifier{
-		Self:    sm.ID.ID(),
-		View:    sm.Store.NewestFullView,
-		Store:   sm.Blocks,
-		Propose: sm.Store.Apply,
-		Damaged: sm.reportDamaged,
+		Self:      sm.ID.ID(),
+		View:      sm.Store.NewestFullView,
+		Store:     sm.Blocks,
+		Propose:   sm.Store.Apply,
+		OnDamaged: sm.reportDamaged,
 	}
 	if !sm.Blocks.AllDisksInUse() { // the missing disk may return with the last replica
-		v.Elsewhere = newOtherHolderCheck(sm.Roster.View(), sm.ExamineAt)
+		v.ExistsElsewhere = newOtherHolderCheck(sm.Roster.View(), sm.ExamineAt)
 		if err := sm.Blocks.RecordAbsentDisks(); err != nil {
 			sm.Log.Warn("cannot note that a disk is away", "err", err)
 		}
@@ -319,7 +321,7 @@ func (sm *StoreMaintainer) checkNewExtents(ctx context.Context) (done bool) {
 		var n int
 		n, done, err = sm.MissingDetector.CheckPending(ctx)
 		lost += n
-		if err != nil || !sm.MissingDetector.IsWalking() || time.Now().After(end) {
+		if err != nil || !sm.MissingDetector.IsScanning() || time.Now().After(end) {
 			break
 		}
 	}
@@ -370,11 +372,11 @@ func (s syncedOnlyStore) Live(ctx context.Context, id blockstore.ID) (blockset.S
 // reports whether all unsynced extents were dropped.
 func (sm *StoreMaintainer) dropUnsyncedReplicas(ctx context.Context) bool {
 	v := repair.StartupVerifier{
-		Self:      sm.ID.ID(),
-		View:      sm.Store.NewestFullView,
-		Store:     syncedOnlyStore{sm.Blocks},
-		Propose:   sm.Store.Apply,
-		Elsewhere: newOtherHolderCheck(sm.Roster.View(), sm.ExamineAt),
+		Self:            sm.ID.ID(),
+		View:            sm.Store.NewestFullView,
+		Store:           syncedOnlyStore{sm.Blocks},
+		Propose:         sm.Store.Apply,
+		ExistsElsewhere: newOtherHolderCheck(sm.Roster.View(), sm.ExamineAt),
 	}
 	heldElsewhere, onlyHere, err := v.Run(ctx)
 	if heldElsewhere > 0 || (onlyHere > 0 && !sm.HoldsLastCopy.Swap(true)) {

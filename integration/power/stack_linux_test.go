@@ -144,15 +144,17 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 	})
 
 	s.repairer = repair.New(repair.Options{
-		Session:      s.session,
-		View:         s.view,
-		Propose:      s.Apply,
-		Members:      blockPool.View,
-		Pool:         blockPool,
-		Pick:         blockPool.Policy,
-		Log:          log,
-		ProposeUnder: func(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) { return s.Apply(ctx, op) },
-		Recall:       func(ctx context.Context, _ uint64, ino meta.Ino) error { return s.fs.AnswerRecall(ctx, ino) },
+		Session:   s.session,
+		View:      s.view,
+		Propose:   s.Apply,
+		Members:   blockPool.View,
+		Pool:      blockPool,
+		PolicyFor: blockPool.Policy,
+		Log:       log,
+		ProposeInSession: func(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
+			return s.Apply(ctx, op)
+		},
+		Recall: func(ctx context.Context, _ uint64, ino meta.Ino) error { return s.fs.AnswerRecall(ctx, ino) },
 	})
 	s.fs = fstest.NewFS(s.machine, s, poolAdapter{blockPool}, coherencetest.SingleMount{Store: s}, vfs.Options{
 		Session: s.session,
@@ -261,11 +263,11 @@ func (s *storageStack) initialize(ctx context.Context, layout placement.Layout) 
 func (s *storageStack) verify(ctx context.Context) error {
 	for _, peer := range slices.Repeat(s.peers, 2) { // a later peer may begin a check that waits for an earlier one
 		tailChecker := repair.LostFileTailChecker{
-			Self:    peer.ID,
-			View:    s.view,
-			Store:   peer.blocks,
-			Propose: s.Apply,
-			Whole:   func() bool { return true },
+			Self:             peer.ID,
+			View:             s.view,
+			Store:            peer.blocks,
+			Propose:          s.Apply,
+			AllDisksReadable: func() bool { return true },
 		}
 		if err := tailChecker.BeginChecks(ctx); err != nil {
 			return err
@@ -304,7 +306,7 @@ func (s *storageStack) runMaintenance(ctx context.Context, progress *progressLog
 				Peer:    peer.ID,
 				Acked:   index,
 				Synced:  peer.synced,
-				Dropped: peer.dropped,
+				Deleted: peer.dropped,
 			})
 		}
 

@@ -115,7 +115,7 @@ func (s scrubService) scrubLocal(verb string) (admin.ScrubPeer, error) {
 		Peer:    s.ID.ID().String(),
 		State:   "idle",
 		Fast:    state.Fast,
-		Looked:  state.Looked,
+		Looked:  state.BytesRead,
 		Total:   state.Total,
 		Extents: state.Extents,
 		Found:   state.Found,
@@ -123,7 +123,7 @@ func (s scrubService) scrubLocal(verb string) (admin.ScrubPeer, error) {
 		Began:   state.Began,
 		Ended:   state.Ended,
 		Health:  s.healthOfReplicas(),
-		Hours:   s.Scrubber.Burst.Hours.String(),
+		Hours:   s.Scrubber.Window.Hours.String(),
 	}
 	if m, ok := s.Roster.Member(s.ID.ID()); ok {
 		doc.Name = m.Name
@@ -198,7 +198,11 @@ func (s scrubService) replicaMetrics() []admin.Metric {
 			Help:  "Of those, without a good replica anywhere.",
 			Value: float64(healStats.Damaged),
 		},
-		{Name: "dfs_scrubbed_bytes", Help: "Bytes verified in this pass of the scrub.", Value: float64(scrub.Looked)},
+		{
+			Name:  "dfs_scrubbed_bytes",
+			Help:  "Bytes verified in this pass of the scrub.",
+			Value: float64(scrub.BytesRead),
+		},
 		{Name: "dfs_scrub_passes", Help: "Whole passes of the scrub, ever.", Value: float64(scrub.Passes)},
 		{
 			Name:  "dfs_scrub_last_end_timestamp_seconds",

@@ -71,7 +71,7 @@ func TestMissingDiskIsReportedAndRepaired(t *testing.T) {
 
 		must(t, os.Rename(storeDir, unmountedDir))
 		b.waitUntil("it knows of the disk", func() bool {
-			return strings.Contains(statusOf(b).Cluster.Reason, "a: disk ") && !a.upkeep.MissingDetector.IsWalking()
+			return strings.Contains(statusOf(b).Cluster.Reason, "a: disk ") && !a.upkeep.MissingDetector.IsScanning()
 		})
 		if a.isDurable() && !holdsAll() { // the scrub may have found and healed them
 			t.Error("files with a copy on the missing disk count as durable")

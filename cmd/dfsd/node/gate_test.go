@@ -64,7 +64,7 @@ func (f *handoverFixture) startPeerWithDisk(name string, size int64, options ...
 		c.Trash = trash.DefaultRetention
 		c.SurplusAfter = time.Second
 	})...)
-	peer.upkeep.DropCheck.Holders = silentKeeperStores{peer.upkeep, f}
+	peer.upkeep.DropCheck.Stores = silentKeeperStores{peer.upkeep, f}
 	return peer
 }
 

@@ -111,7 +111,8 @@ func (n *Node) subscribe() {
 	for _, s := range []state.Subscriber{
 		&n.upkeep.MissedDeletions, n.subscriber, &n.store.Recent, &n.store.Touched, n.plane,
 		repair.UnlinkedInodeWatcher{Repairer: n.leader.repairer, Leading: n.leading.Load},
-		&n.store.Census, &n.store.History, &n.repairs.Trash, &n.repairs.Late, n.foregroundActivity, &n.rewrites.Changes,
+		&n.store.Census, &n.store.History, &n.repairs.Trash, &n.repairs.Offsite,
+		n.foregroundActivity, &n.rewrites.Changes,
 		n.Clocks,
 	} {
 		n.store.Machine.Subscribe(s)

@@ -57,10 +57,10 @@ func (m *mount) blackout() {
 	m.disk.syncSome(m.rng.Uint64() & m.rng.Uint64())
 	m.disk.cutPower()
 	checker := repair.LostFileTailChecker{
-		Self:    onlyPeer[0],
-		Store:   m.disk,
-		Whole:   func() bool { return true },
-		Propose: m.log.Apply,
+		Self:             onlyPeer[0],
+		Store:            m.disk,
+		AllDisksReadable: func() bool { return true },
+		Propose:          m.log.Apply,
 		View: func() (*meta.StateView, error) {
 			return meta.NewView(m.log.Machine().At(0)), nil
 		},
