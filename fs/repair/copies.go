@@ -32,7 +32,7 @@ const (
 // returns how many extents it has restored, and how many it could not. It walks over all extents once for each degree
 // of danger, the most endangered first. If another failure leaves extents in more danger meanwhile, it begins again.
 // Pieces that must cross the line to a far peer come last.
-func (rp *Repairer) RestoreCopies(ctx context.Context) (restored, left int, err error) {
+func (rp *Repairer) RestoreCopies(ctx context.Context) (restored, remaining int, err error) {
 	for again := true; again && err == nil; {
 		var margins []int
 		if margins, err = rp.lossMargins(); err != nil {
@@ -42,25 +42,25 @@ func (rp *Repairer) RestoreCopies(ctx context.Context) (restored, left int, err 
 		round := repairRound{Repairer: rp, startMargins: margins}
 
 		// The most endangered extents get walks of their own. The last walk takes all that are left.
-		for i := 0; i < len(margins)-1 && !round.dangerIncreased && err == nil; i++ {
+		for i := 0; i < len(margins)-1 && !round.riskIncreased && err == nil; i++ {
 			_, err = round.walk(ctx, margins[i])
 		}
-		if !round.dangerIncreased && err == nil {
-			left, err = round.walk(ctx, math.MaxInt)
+		if !round.riskIncreased && err == nil {
+			remaining, err = round.walk(ctx, math.MaxInt)
 		}
 
-		if round.hasPostponedFar && !round.dangerIncreased && err == nil {
-			round.sendFar = true
+		if round.postponedOffsite && !round.riskIncreased && err == nil {
+			round.includeOffsite = true
 			round.startMargins, err = rp.lossMargins()
 			if err == nil {
-				left, err = round.walk(ctx, math.MaxInt)
+				remaining, err = round.walk(ctx, math.MaxInt)
 			}
 		}
 
 		restored += round.restoredCount
-		again = round.dangerIncreased
+		again = round.riskIncreased
 	}
-	return restored, left, err
+	return restored, remaining, err
 }
 
 // lossMargins returns how many more replicas or shards the extents below their target can lose, the lowest number
@@ -78,52 +78,52 @@ func (rp *Repairer) lossMargins() ([]int, error) {
 // repairRound is one round of RestoreCopies.
 type repairRound struct {
 	*Repairer
-	startMargins    []int // lossMargins at its beginning
-	restoredCount   int
-	dangerIncreased bool // some extents are in more danger than any was at its beginning
+	startMargins  []int // lossMargins at its beginning
+	restoredCount int
+	riskIncreased bool // some extents are in more danger than any was at its beginning
 
-	hasPostponedFar bool // a plan has failed with errNeedsFarCopy
-	sendFar         bool // this walk carries such plans out
+	postponedOffsite bool // a plan has failed with errNeedsFarCopy
+	includeOffsite   bool // this walk carries such plans out
 }
 
 // walk repairs the extents that can lose at most lossMargin replicas or shards. It ends early if it sets
 // r.dangerIncreased.
-func (r *repairRound) walk(ctx context.Context, lossMargin int) (left int, err error) {
+func (r *repairRound) walk(ctx context.Context, lossMargin int) (remaining int, err error) {
 	var pos meta.ExtentScanCursor
 	for done := false; !done; {
 		var plans []CopyPlan
 		if plans, pos, done, err = r.nextPlans(pos, lossMargin); err != nil {
-			return left, err
+			return remaining, err
 		}
 
 		for len(plans) > 0 && ctx.Err() == nil {
 			n := BatchSize(plans)
-			if r.sendFar {
+			if r.includeOffsite {
 				n = min(n, parallelMax) // so that it soon notices a greater danger
 			}
 			for i := range n {
-				plans[i].skipFarCopies = !r.sendFar
+				plans[i].postponeOffsite = !r.includeOffsite
 			}
 
 			restored := r.RestoreBatch(ctx, plans[:n])
 			for i := range n {
-				r.hasPostponedFar = r.hasPostponedFar || plans[i].Err == errNeedsFarCopy
+				r.postponedOffsite = r.postponedOffsite || plans[i].Err == errNeedsOffsiteCopy
 			}
 			r.restoredCount += restored
-			left = left + n - restored
+			remaining = remaining + n - restored
 			plans = plans[n:]
 
 			margins, err := r.lossMargins()
-			r.dangerIncreased = len(margins) > 0 && len(r.startMargins) > 0 && margins[0] < r.startMargins[0]
-			if r.dangerIncreased || err != nil {
-				return left, err
+			r.riskIncreased = len(margins) > 0 && len(r.startMargins) > 0 && margins[0] < r.startMargins[0]
+			if r.riskIncreased || err != nil {
+				return remaining, err
 			}
 		}
 		if ctx.Err() != nil {
-			return left, ctx.Err()
+			return remaining, ctx.Err()
 		}
 	}
-	return left, nil
+	return remaining, nil
 }
 
 // nextPlans returns the next extents with missing copies that survive the loss of at most lossMargin replicas.
@@ -193,7 +193,7 @@ func (rp *Repairer) RestoreBatch(ctx context.Context, plans []CopyPlan) (restore
 	ForEachSized(len(plans), size, func(i int) {
 		p := &plans[i]
 		p.Err = rp.copyReplicas(ctx, p, &targets)
-		if rp.mayBeDamage(p.Extent, p.Err) && !p.Extent.Location.IsStriped() {
+		if rp.mayBeDataLoss(p.Extent, p.Err) && !p.Extent.Location.IsStriped() {
 			p.Err = rp.restoreDamagedPiece(ctx, p)
 		}
 	})
@@ -249,7 +249,7 @@ func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, targets *s
 		return rp.rewritePiece(ctx, plan, owner, file)
 	}
 
-	if rp.opts.DropCheck.isBeingReclaimed(ctx, plan) {
+	if rp.opts.DropCheck.isOnReturnedDisk(ctx, plan) {
 		return fault.New("raise", fault.Conflict, "a returned disk has a copy")
 	}
 	if current, err := v.Extents(plan.Ino, e.Off, 1); err == nil && len(current) == 1 &&
@@ -261,12 +261,12 @@ func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, targets *s
 	if err != nil {
 		return err
 	}
-	if !plan.farTarget.IsZero() {
-		return rp.copyLate(ctx, plan, owner, file, shared)
+	if !plan.offsiteTarget.IsZero() {
+		return rp.copyOffsiteReplica(ctx, plan, owner, file, shared)
 	}
 
 	plan.Goal.Zones = file.Layout.Goal().Zones // the record may not have followed the layout yet
-	if err := rp.findRelief(plan); err != nil {
+	if err := rp.excludeUnhelpfulPeers(plan); err != nil {
 		return err
 	}
 	holders := e.Location.Peers
@@ -285,7 +285,7 @@ func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, targets *s
 		// Leave out peers that have, or had, a part of the extent for other files, because a store accepts an extent
 		// only once.
 		picked, _, err = policy.Pick(rp.targetMembers(plan), missing, e.Span.Count,
-			slices.Concat(holders, PeersOf(shared), plan.PendingDeleters, plan.useless))
+			slices.Concat(holders, PeersOf(shared), plan.PendingDeleters, plan.unhelpfulPeers))
 		switch {
 		case err == nil || len(plan.NewHolders) > 0:
 		case len(shared) > 0:
@@ -310,12 +310,12 @@ func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, targets *s
 		}
 		return err
 	}
-	rp.addNewHolders(plan)
+	rp.addHoldersToRecord(plan)
 	return nil
 }
 
 // addNewHolders sets p.Next to the old extent with its new replicas.
-func (rp *Repairer) addNewHolders(p *CopyPlan) {
+func (rp *Repairer) addHoldersToRecord(p *CopyPlan) {
 	e := p.Extent
 	members := rp.opts.Members()
 	e.Location.Peers = slices.DeleteFunc(slices.Concat(e.Location.Peers, p.NewHolders),
@@ -328,7 +328,7 @@ func (rp *Repairer) addNewHolders(p *CopyPlan) {
 func (rp *Repairer) sharingPeers(policy placement.Policy, p *CopyPlan, shared []meta.PeerBlocks) []cluster.PeerID {
 	run := blockset.Run{First: p.Extent.Span.First, End: p.Extent.Span.First + p.Extent.Span.Count}
 	members := rp.targetMembers(p)
-	avoid := slices.Concat(p.Extent.Location.Peers, p.useless)
+	avoid := slices.Concat(p.Extent.Location.Peers, p.unhelpfulPeers)
 	found := false
 	for _, m := range members.Peers {
 		i := slices.IndexFunc(shared, func(h meta.PeerBlocks) bool { return h.Peer == m.ID })
@@ -372,11 +372,12 @@ func (rp *Repairer) rewritePiece(
 		if len(picked) <= plan.Have {
 			return fault.New("raise", fault.NoSpace, "only %d peers can take a replica", len(picked))
 		}
-		plan.farHolders = placement.RedundancyCheckerFor(rp.opts.Members()).FarAmong(file.Layout.Goal(), e.Location.Far)
+		checker := placement.RedundancyCheckerFor(rp.opts.Members())
+		plan.offsiteHolders = checker.FarAmong(file.Layout.Goal(), e.Location.Far)
 		if plan.Repairable {
-			err = rp.skipFarPeers(plan, rp.targetMembers(plan))
+			err = rp.filterOffsiteHolders(plan, rp.targetMembers(plan))
 		} else { // only its layout has changed
-			err = rp.checkFarRoom(plan.farHolders, e.Span.Count)
+			err = rp.checkOffsiteSpace(plan.offsiteHolders, e.Span.Count)
 		}
 		if err != nil {
 			return err
@@ -395,7 +396,7 @@ func (rp *Repairer) rewritePiece(
 	err := rp.opts.Pool.Read(ctx, e.Span, e.Location, data)
 
 	// If a stripe has lost blocks for good, its other blocks are still saved.
-	if rp.mayBeDamage(e, err) && e.Location.IsStriped() {
+	if rp.mayBeDataLoss(e, err) && e.Location.IsStriped() {
 		lost, err = rp.opts.DropCheck.readSurvivingBlocks(ctx, e, data)
 	}
 	if err != nil {
@@ -422,33 +423,33 @@ func (rp *Repairer) checkRewrite(p *CopyPlan, layout placement.Layout) error {
 	members := rp.targetMembers(p)
 	holders := p.Extent.Location.Peers
 	blocks := p.Extent.Span.Count
-	p.farHolders = placement.RedundancyCheckerFor(members).FarAmong(p.Goal, holders)
-	if !p.farTarget.IsZero() {
-		p.farHolders = append(p.farHolders, p.farTarget)
+	p.offsiteHolders = placement.RedundancyCheckerFor(members).FarAmong(p.Goal, holders)
+	if !p.offsiteTarget.IsZero() {
+		p.offsiteHolders = append(p.offsiteHolders, p.offsiteTarget)
 		picked, _, _ := rp.opts.PolicyFor(layout, nil).Pick(members, p.Want, blocks, nil)
-		if !rp.isSafer(p, append(picked, p.farHolders...)) {
+		if !rp.isSafer(p, append(picked, p.offsiteHolders...)) {
 			return fault.New("raise", fault.Unreachable, "fewer peers are available than it has now")
 		}
-		return rp.checkFarRoom(p.farHolders, blocks)
+		return rp.checkOffsiteSpace(p.offsiteHolders, blocks)
 	}
 	if _, _, err := rp.opts.PolicyFor(layout, holders).Pick(members, 1, blocks,
-		slices.Concat(holders, p.useless)); err != nil {
+		slices.Concat(holders, p.unhelpfulPeers)); err != nil {
 		return err // there are only the peers that have it
 	}
-	return rp.skipFarPeers(p, members)
+	return rp.filterOffsiteHolders(p, members)
 }
 
 // skipFarPeers takes the peers out of p.farHolders for which no repair waits. It returns an error if p must wait for
 // the others.
-func (rp *Repairer) skipFarPeers(p *CopyPlan, members cluster.View) error {
-	p.farHolders = slices.DeleteFunc(p.farHolders, func(id cluster.PeerID) bool {
-		far := members.Find(id) // a full one would keep the near peers from their replicas for ever
-		return !far.Counts() || (far.Available() && placement.LacksRoom(far, p.Extent.Span.Bytes()))
+func (rp *Repairer) filterOffsiteHolders(p *CopyPlan, members cluster.View) error {
+	p.offsiteHolders = slices.DeleteFunc(p.offsiteHolders, func(id cluster.PeerID) bool {
+		peer := members.Find(id) // a full one would keep the near peers from their replicas for ever
+		return !peer.Counts() || (peer.Available() && placement.LacksRoom(peer, p.Extent.Span.Bytes()))
 	})
-	if p.skipFarCopies && len(p.farHolders) > 0 {
-		return errNeedsFarCopy
+	if p.postponeOffsite && len(p.offsiteHolders) > 0 {
+		return errNeedsOffsiteCopy
 	}
-	return rp.checkFarRoom(p.farHolders, p.Extent.Span.Count)
+	return rp.checkOffsiteSpace(p.offsiteHolders, p.Extent.Span.Count)
 }
 
 // writePart writes the bytes at owner.Off as new extents, and adds these to p.
@@ -462,7 +463,7 @@ func (rp *Repairer) writePart(
 
 	pieces, err := write(ctx, data, owner, file.Layout)
 	if err == nil {
-		err = rp.CopyOffsite(ctx, pieces, owner, p.farHolders)
+		err = rp.CopyOffsite(ctx, pieces, owner, p.offsiteHolders)
 	}
 	if err != nil {
 		return err

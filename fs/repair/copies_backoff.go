@@ -17,32 +17,32 @@ const (
 )
 
 // noRoomBackoff is the result of a walk that made no copy, because all peers that could take one were full.
-type noRoomBackoff struct {
-	roomBytes int64 // see roomForCopies
+type noSpaceBackoff struct {
+	freeBytes int64 // see roomForCopies
 	retryAt   time.Time
 }
 
 // restoreUnlessFull is restoreCopies, but repeats a useless walk only seldom, or when there is more room. A walk over 8
 // TB takes minutes, and a home may wait days for its new disk.
-func (j *Jobs) restoreUnlessFull(ctx context.Context) (restored, left int, err error) {
+func (j *Jobs) restoreUnlessFull(ctx context.Context) (restored, remaining int, err error) {
 	began := time.Now()
-	room, roomErr := j.repairer.roomForCopies()
-	if roomErr == nil && room <= j.noRoom.roomBytes && began.Before(j.noRoom.retryAt) {
+	free, freeErr := j.repairer.freeSpaceForCopies()
+	if freeErr == nil && free <= j.noSpace.freeBytes && began.Before(j.noSpace.retryAt) {
 		return 0, 0, nil
 	}
-	restored, left, err = j.restoreCopies(ctx)
-	j.noRoom = (noRoomBackoff{})
+	restored, remaining, err = j.restoreCopies(ctx)
+	j.noSpace = noSpaceBackoff{}
 
 	// The walk was useless if it made no copy, and no peer has room for a full extent.
-	if restored == 0 && cmp.Or(roomErr, err) == nil && room < blockstore.MaxBlocks*blockstore.Size {
-		j.noRoom = noRoomBackoff{room, time.Now().Add(min(fullPauseRatio*time.Since(began), fullPauseMax))}
+	if restored == 0 && cmp.Or(freeErr, err) == nil && free < blockstore.MaxBlocks*blockstore.Size {
+		j.noSpace = noSpaceBackoff{free, time.Now().Add(min(fullPauseRatio*time.Since(began), fullPauseMax))}
 	}
-	return restored, left, err
+	return restored, remaining, err
 }
 
 // roomForCopies returns the most room that a present peer has for any of the missing copies. It reads only the
 // histogram.
-func (rp *Repairer) roomForCopies() (largest int64, err error) {
+func (rp *Repairer) freeSpaceForCopies() (largest int64, err error) {
 	v, err := rp.opts.View()
 	if err != nil {
 		return 0, err

@@ -35,13 +35,13 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
 	j.isCopying.Store(true)
 	defer j.isCopying.Store(false)
 	began := time.Now()
-	restored, left, err := j.restoreUnlessFull(ctx)
+	restored, remaining, err := j.restoreUnlessFull(ctx)
 	if restored == 0 && ctx.Err() != nil { // an interrupted walk does not show that the repair is stuck
 		return job.More, nil
 	}
 
 	if restored > 0 || err != nil {
-		j.repairer.opts.Log.Info("made missing copies", "extents", restored, "left", left,
+		j.repairer.opts.Log.Info("made missing copies", "extents", restored, "left", remaining,
 			"took", time.Since(began).Round(time.Millisecond), "err", err)
 	}
 
@@ -62,21 +62,21 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
 // restoreCopies is Repairer.RestoreCopies, repeated once if the pool has noticed a restart of a store meanwhile. New
 // copies on that store were not counted, even if the restart came long before them. Such a failure does not mean that
 // the repair is stuck.
-func (j *Jobs) restoreCopies(ctx context.Context) (restored, left int, err error) {
+func (j *Jobs) restoreCopies(ctx context.Context) (restored, remaining int, err error) {
 	restartMark := j.repairer.opts.Pool.RestartMark()
 	restarted := func(p cluster.Peer) bool { return j.repairer.opts.Pool.RestartedSince(p.ID, restartMark) }
-	restored, left, err = j.repairer.RestoreCopies(ctx)
-	if left == 0 || err != nil || !slices.ContainsFunc(j.repairer.opts.Members().Peers, restarted) {
-		return restored, left, err
+	restored, remaining, err = j.repairer.RestoreCopies(ctx)
+	if remaining == 0 || err != nil || !slices.ContainsFunc(j.repairer.opts.Members().Peers, restarted) {
+		return restored, remaining, err
 	}
-	more, left, err := j.repairer.RestoreCopies(ctx)
-	return restored + more, left, err
+	more, remaining, err := j.repairer.RestoreCopies(ctx)
+	return restored + more, remaining, err
 }
 
 // reportStuck records an event for a repair that cannot go on.
 func (j *Jobs) reportStuck() {
 	if below := j.hooks.Safety().Below.Bytes(); below > 0 {
-		j.owesRepairDone.Store(true)
+		j.reportedStuck.Store(true)
 		j.repairer.opts.Log.Warn("the repair is stuck", "bytes", below)
 		j.hooks.Event("repair stuck",
 			cluster.FormatBytes(below)+" cannot be copied: the other peers are too few, full or away")
@@ -90,7 +90,7 @@ func (j *Jobs) reportEnd(ctx context.Context) (job.StepResult, error) {
 	j.mu.Lock()
 	n := j.episode.pollEnd(members, func() bool { return !j.IsCopying() && j.hooks.Safety().Repairable.Extents == 0 })
 	j.mu.Unlock()
-	if n == 0 && !j.owesRepairDone.Load() {
+	if n == 0 && !j.reportedStuck.Load() {
 		return job.Done, nil
 	}
 
@@ -98,7 +98,7 @@ func (j *Jobs) reportEnd(ctx context.Context) (job.StepResult, error) {
 	if lacksCopies && n > 0 {
 		j.reportStuck()
 	} else if !lacksCopies {
-		j.owesRepairDone.Store(false)
+		j.reportedStuck.Store(false)
 		j.repairer.opts.Log.Info("the repair is done", "extents", n)
 		j.hooks.Event("repair done", "all files have their copies again")
 		return job.Done, job.Count(ctx, nil)

@@ -21,7 +21,7 @@ import (
 // on reports the rest as damaged, like the other holders.
 
 // mayBeDamage reports whether a copy of e may have failed because of a bad block.
-func (rp *Repairer) mayBeDamage(e extent.Extent, err error) bool {
+func (rp *Repairer) mayBeDataLoss(e extent.Extent, err error) bool {
 	switch {
 	case errors.Is(err, fault.Damaged), errors.Is(err, fault.Corrupt):
 		return true
@@ -66,9 +66,9 @@ func (rp *Repairer) restoreDamagedPiece(ctx context.Context, p *CopyPlan) error 
 
 	holders := p.Extent.Location.Peers
 	picked, _, err := rp.opts.PolicyFor(file.Layout, holders).Pick(rp.targetMembers(p), 1, p.Extent.Span.Count,
-		slices.Concat(holders, p.PendingDeleters, p.useless))
-	if !p.farTarget.IsZero() {
-		picked = []cluster.PeerID{p.farTarget}
+		slices.Concat(holders, p.PendingDeleters, p.unhelpfulPeers))
+	if !p.offsiteTarget.IsZero() {
+		picked = []cluster.PeerID{p.offsiteTarget}
 		err = nil
 	}
 
@@ -78,24 +78,24 @@ func (rp *Repairer) restoreDamagedPiece(ctx context.Context, p *CopyPlan) error 
 	if err == nil {
 		p.NewHolders = picked
 		p.copiedReadableOnly = true
-		rp.addNewHolders(p)
+		rp.addHoldersToRecord(p)
 	}
 	return err
 }
 
 // Adopt stores and syncs the blocks of a piece that its holders can still supply. It fails if one does not answer.
-func (rep *LocalReplicaRepairer) Adopt(ctx context.Context, k meta.InodeExtentPair) error {
-	s := &suspectExtent{id: k.Extent.Span.Extent, ino: k.Ino}
-	pieces := []meta.InodeExtentPair{k}
+func (rep *LocalReplicaRepairer) Adopt(ctx context.Context, piece meta.InodeExtentPair) error {
+	s := &suspectExtent{id: piece.Extent.Span.Extent, ino: piece.Ino}
+	pieces := []meta.InodeExtentPair{piece}
 	health, err := rep.Store.Examine(ctx, s.id)
 	if err != nil {
 		return err
 	}
-	if l := k.Extent.Location; health.Blocks == 0 && !l.IsSealed() && !l.IsStriped() {
+	if l := piece.Extent.Location; health.Blocks == 0 && !l.IsSealed() && !l.IsStriped() {
 		health.Blocks = blockstore.MaxBlocks // the map does not have its length, and later pieces must fit
 	}
 
-	fetched, _, err := rep.fetchBlocks(ctx, pieces, lackingBlocks(pieces, health))
+	fetched, _, err := rep.fetchBlocks(ctx, pieces, missingOrBadBlocks(pieces, health))
 	if err == nil && len(fetched.blocks) > 0 {
 		err = rep.Store.Mend(ctx, fetched.repairPatch(s, pieces, health))
 	}
@@ -125,7 +125,7 @@ func (rep *LocalReplicaRepairer) splitAtGaps(
 			id = placement.ShardOf(id, i)
 		}
 		if good, err := rep.IntactBlocks(ctx, p, id); err == nil { // otherwise the next try asks again
-			gaps = append(gaps, meta.PeerBlocks{Peer: p, Blocks: blocksToMend(whole.Minus(good), e)})
+			gaps = append(gaps, meta.PeerBlocks{Peer: p, Blocks: blocksToFetch(whole.Minus(good), e)})
 		}
 	}
 	return splitByHolders(whole, gaps)
@@ -133,16 +133,16 @@ func (rep *LocalReplicaRepairer) splitAtGaps(
 
 // fetchAroundGaps is fetchRun for copies that may have gaps.
 func (rep *LocalReplicaRepairer) fetchAroundGaps(
-	ctx context.Context, e extent.Extent, l placement.ExtentLocation, r blockset.Run, g *fetchedBlocks,
+	ctx context.Context, e extent.Extent, l placement.ExtentLocation, r blockset.Run, fetched *fetchedBlocks,
 ) (blockset.Set, error) {
-	lostBlocks, err := fetchRun(ctx, rep.Read, e.Span.Extent, l, e.Location, r, g)
+	lostBlocks, err := fetchRun(ctx, rep.Read, e.Span.Extent, l, e.Location, r, fetched)
 	for _, run := range slices.Clone(lostBlocks) {
 		parts := rep.splitAtGaps(ctx, e, l, run)
 		if len(parts) == 1 {
 			continue
 		}
 		for _, part := range parts {
-			stillLost, fetchErr := fetchRun(ctx, rep.Read, e.Span.Extent, l, e.Location, part, g)
+			stillLost, fetchErr := fetchRun(ctx, rep.Read, e.Span.Extent, l, e.Location, part, fetched)
 			lostBlocks = lostBlocks.Minus(blockset.Set{part}).Union(stillLost)
 			err = cmp.Or(err, fetchErr)
 		}

@@ -93,7 +93,7 @@ func (r *DropRequest) hasEnoughRemaining() bool {
 func (d *ReplicaDropSafetyCheck) Check(ctx context.Context, list ...*DropRequest) {
 	restartMark := d.Pool.RestartMark()
 	round := dropCheckRound{ReplicaDropSafetyCheck: d}
-	round.askAboutSmallExtents(ctx, list)
+	round.prefetchSmallExtents(ctx, list)
 	size := func(i int) int64 { return list[i].bytesRead() }
 	ForEachSized(len(list), size, func(i int) { list[i].Err = round.checkRequest(ctx, list[i]) })
 
@@ -130,9 +130,9 @@ func (d *ReplicaDropSafetyCheck) peerName(id cluster.PeerID) string {
 // dropCheckRound is one call of Check.
 type dropCheckRound struct {
 	*ReplicaDropSafetyCheck
-	answersOfMany sync.Map // the result of IntactBlocksOfMany, by peer
-	answers       sync.Map // by peer and extent: many pieces may be in one extent, which is read once
-	peerErrors    sync.Map // the errors of peers that are not asked again
+	batchAnswers sync.Map // the result of IntactBlocksOfMany, by peer
+	answers      sync.Map // by peer and extent: many pieces may be in one extent, which is read once
+	peerErrors   sync.Map // the errors of peers that are not asked again
 }
 
 // smallExtentBytes is the size up to which a request costs more than the read. Larger extents get a request each, so
@@ -140,7 +140,7 @@ type dropCheckRound struct {
 const smallExtentBytes = 64 << 10
 
 // askAboutSmallExtents asks each remaining holder about all its small extents at once.
-func (c *dropCheckRound) askAboutSmallExtents(ctx context.Context, list []*DropRequest) {
+func (c *dropCheckRound) prefetchSmallExtents(ctx context.Context, list []*DropRequest) {
 	type replica struct {
 		peer cluster.PeerID
 		id   blockstore.ID
@@ -159,21 +159,21 @@ func (c *dropCheckRound) askAboutSmallExtents(ctx context.Context, list []*DropR
 		}
 	}
 
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for p, ids := range idsByPeer {
-		asking.Go(func() {
+		wg.Go(func() {
 			if good, err := c.Stores.IntactBlocksOfMany(ctx, p, ids); err != nil {
-				_ = c.giveUpPeer(p, err) // badBlocks returns it
+				_ = c.markPeerFailed(p, err) // badBlocks returns it
 			} else {
-				c.answersOfMany.Store(p, good)
+				c.batchAnswers.Store(p, good)
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 }
 
 // giveUpPeer notes that a peer is not asked again, and returns the error for its copies.
-func (c *dropCheckRound) giveUpPeer(p cluster.PeerID, cause error) error {
+func (c *dropCheckRound) markPeerFailed(p cluster.PeerID, cause error) error {
 	err := fault.New("verify", fault.Unreachable, "%s cannot verify its copies: %v", c.peerName(p), fault.Text(cause))
 	c.peerErrors.Store(p, err)
 	return err
@@ -181,8 +181,8 @@ func (c *dropCheckRound) giveUpPeer(p cluster.PeerID, cause error) error {
 
 // intactBlocks is PeerStores.IntactBlocks, which it calls at most once for each peer and extent.
 func (c *dropCheckRound) intactBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
-	if many, asked := c.answersOfMany.Load(p); asked {
-		if good, answered := many.(map[blockstore.ID]blockset.Set)[id]; answered {
+	if batch, asked := c.batchAnswers.Load(p); asked {
+		if good, answered := batch.(map[blockstore.ID]blockset.Set)[id]; answered {
 			return good, nil
 		}
 	}
@@ -204,14 +204,14 @@ func (c *dropCheckRound) intactBlocks(ctx context.Context, p cluster.PeerID, id 
 
 // badBlocks returns the blocks of e that a peer cannot read, and reports them to it.
 func (c *dropCheckRound) badBlocks(ctx context.Context, p cluster.PeerID, e extent.Extent) (blockset.Set, error) {
-	if err, silent := c.peerErrors.Load(p); silent {
+	if err, failed := c.peerErrors.Load(p); failed {
 		return nil, err.(error)
 	}
 
 	id := e.Span.Extent
 	good, err := c.intactBlocks(ctx, p, id)
 	if err != nil {
-		return nil, c.giveUpPeer(p, err)
+		return nil, c.markPeerFailed(p, err)
 	}
 	bad := blocksOf(e).Minus(good)
 	if len(bad) > 0 {
@@ -261,7 +261,7 @@ func (c *dropCheckRound) isBadEverywhere(ctx context.Context, r *DropRequest, ba
 	peers := slices.DeleteFunc(slices.Concat(r.Drop, r.Keep),
 		func(p cluster.PeerID) bool { return members.Find(p) == nil })
 	for _, p := range peers {
-		if lacks, err := c.badBlocks(ctx, p, r.extentHeldBy(p)); err != nil || len(bad.Minus(lacks)) > 0 {
+		if peerBad, err := c.badBlocks(ctx, p, r.extentHeldBy(p)); err != nil || len(bad.Minus(peerBad)) > 0 {
 			return false, err
 		}
 	}
@@ -270,7 +270,7 @@ func (c *dropCheckRound) isBadEverywhere(ctx context.Context, r *DropRequest, ba
 		e.Location.Peers = peers
 	}
 	// A shard may be rebuilt, and a sealed run may be put together from copies that have different bad blocks.
-	for _, run := range blocksToMend(bad, e) {
+	for _, run := range blocksToFetch(bad, e) {
 		var fetched fetchedBlocks
 		_, err := fetchRun(ctx, c.Pool.ReadStored, e.Span.Extent, e.Location, e.Location, run, &fetched)
 		if err != nil || len(fetched.blocks) > 0 {

@@ -1,7 +1,7 @@
 package repair
 
 var (
-	RecordFarStateArrival = (*Jobs).recordFarStateArrival
+	RecordSnapshotArrival = (*Jobs).recordSnapshotArrival
 	RestoreUnlessFull     = (*Jobs).restoreUnlessFull
 )
 

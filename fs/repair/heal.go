@@ -26,7 +26,7 @@ var (
 
 const (
 	// a rotten suspect stays in the table for rottenTries tries, so that LostBlocks can answer
-	rottenTries    = 6
+	rottenTriesMax = 6
 	healBatch      = 64               // suspects checked with one view
 	healRetryFirst = time.Second      // wait after the first failed try; it doubles with each further one
 	healRetryMax   = 10 * time.Minute // the longest such wait
@@ -79,7 +79,7 @@ type LocalReplicaRepairer struct {
 	viewMu   sync.Mutex // held while a view is read; never together with mu
 	mu       sync.Mutex
 	suspects map[blockstore.ID]*suspectExtent
-	overflow healQueueOverflow
+	overflow suspectOverflow
 	stats    HealStats
 	wake     chan struct{}
 	lastWalk time.Time // time of the last walk over all extents
@@ -115,7 +115,7 @@ type healOutcome int
 
 const (
 	outcomeDismissed healOutcome = iota // the replica is good, or nobody needs it
-	outcomeMended
+	outcomeHealed
 	outcomeRetired
 	outcomeRetryLater  // it must be tried again later
 	outcomeDamaged     // it needs another replica that is not there now
@@ -134,14 +134,14 @@ func (rep *LocalReplicaRepairer) SuspectRotten(id blockstore.ID, ino meta.Ino) {
 
 // SuspectMissing is Suspect for a piece that the store's index lacks, and that no other peer has offered. Health counts
 // it at once.
-func (rep *LocalReplicaRepairer) SuspectMissing(k meta.InodeExtentPair) {
-	s := newSuspect(k)
+func (rep *LocalReplicaRepairer) SuspectMissing(piece meta.InodeExtentPair) {
+	s := newSuspect(piece)
 	s.knownMissing = true
-	if k.Ino != meta.Striped {
-		holders := k.Extent.Holders()
+	if piece.Ino != meta.Striped {
+		holders := piece.Extent.Holders()
 		livingHolders := slices.DeleteFunc(LivingPeers(rep.Members()),
 			func(id cluster.PeerID) bool { return !slices.Contains(holders, id) })
-		s.estimatedUnreadable = k.Extent.Span.Bytes() / int64(max(1, len(livingHolders)))
+		s.estimatedUnreadable = piece.Extent.Span.Bytes() / int64(max(1, len(livingHolders)))
 	}
 	rep.addSuspect(s)
 }
@@ -233,7 +233,7 @@ func (rep *LocalReplicaRepairer) Stats() HealStats {
 	c := rep.stats
 	sum := rep.overflow.count
 	for _, s := range rep.suspects {
-		if !rep.overflow.marks.has(s.id, s.suspicionReason()) {
+		if !rep.overflow.marks.has(s.id, s.markKind()) {
 			sum.add(s)
 		}
 	}
@@ -281,8 +281,8 @@ func (rep *LocalReplicaRepairer) Run(ctx context.Context) error {
 			}
 		}
 
-		if w, recountWait := rep.recountDue(); w != nil {
-			rep.advanceRecount(ctx, w)
+		if pass, recountWait := rep.recountDue(); pass != nil {
+			rep.advanceRecount(ctx, pass)
 		} else if len(list) == 0 {
 			select {
 			case <-ctx.Done():
@@ -372,7 +372,7 @@ func (rep *LocalReplicaRepairer) examine(ctx context.Context, s *suspectExtent) 
 func (rep *LocalReplicaRepairer) recordHealth(s *suspectExtent, health blockstore.ExtentHealth) {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
-	s.noteRot(health)
+	s.updateRotState(health)
 	if s.inRecount || s.reportedState != "" {
 		return
 	}
@@ -420,14 +420,14 @@ func (rep *LocalReplicaRepairer) findFiles(
 		if found, pos, done, err = v.Replicas(rep.Self, pos, WalkStep); err != nil {
 			return
 		}
-		for _, k := range found {
-			s := withoutFile[k.Extent.Span.Extent]
+		for _, piece := range found {
+			s := withoutFile[piece.Extent.Span.Extent]
 			if s == nil {
 				continue
 			}
 			// At most one file has unshared pieces. It is the best choice, because the counts tell of all others.
-			if counted, err := isShared(v, k); s.ino == 0 || (err == nil && !counted) {
-				s.ino = k.Ino
+			if shared, err := isShared(v, piece); s.ino == 0 || (err == nil && !shared) {
+				s.ino = piece.Ino
 				s.foundByWalk = true
 			}
 		}
@@ -465,7 +465,7 @@ func (rep *LocalReplicaRepairer) recordOutcome(s *suspectExtent, outcome healOut
 	}
 
 	// A suspect that stays bad makes room for new reports. The recounts keep trying to heal it.
-	if (!s.mayBeRotten || s.tries > rottenTries) && unhealedMax.Full(len(rep.suspects)-1) {
+	if (!s.mayBeRotten || s.tries > rottenTriesMax) && unhealedMax.Full(len(rep.suspects)-1) {
 		delete(rep.suspects, s.id)
 		rep.moveToOverflowLocked(s)
 	}
@@ -474,12 +474,12 @@ func (rep *LocalReplicaRepairer) recordOutcome(s *suspectExtent, outcome healOut
 // countOutcomeLocked counts an outcome, and reports whether its suspect needs no further try.
 func (rep *LocalReplicaRepairer) countOutcomeLocked(o healOutcome) bool {
 	switch o {
-	case outcomeMended:
+	case outcomeHealed:
 		rep.stats.Healed++
 	case outcomeRetired:
 		rep.stats.Retired++
 	}
-	return o == outcomeMended || o == outcomeRetired || o == outcomeDismissed
+	return o == outcomeHealed || o == outcomeRetired || o == outcomeDismissed
 }
 
 func backOff(tries int) time.Duration { return min(healRetryFirst<<min(tries, 12), healRetryMax) }

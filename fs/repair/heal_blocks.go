@@ -26,9 +26,9 @@ func (rep *LocalReplicaRepairer) healSuspect(
 		return outcomeDismissed, nil
 	}
 
-	if waits, err := rep.awaitsLogged(v, s); err != nil {
+	if inLog, err := rep.isPendingInLog(v, s); err != nil {
 		return outcomeRetryLater, err
-	} else if waits && len(health.Bad) == 0 {
+	} else if inLog && len(health.Bad) == 0 {
 		return outcomeDismissed, nil // the RaftLogExtentFlusher will put it
 	}
 
@@ -41,7 +41,7 @@ func (rep *LocalReplicaRepairer) healSuspect(
 		return outcomeFileUnknown, nil
 	}
 
-	if len(lackingBlocks(pieces, health)) == 0 {
+	if len(missingOrBadBlocks(pieces, health)) == 0 {
 		return rep.dismiss(s), nil
 	}
 
@@ -56,7 +56,7 @@ func (rep *LocalReplicaRepairer) healSuspect(
 	if health, err = rep.Store.Examine(ctx, s.id); err != nil {
 		return outcomeRetryLater, err
 	}
-	bad := lackingBlocks(pieces, health)
+	bad := missingOrBadBlocks(pieces, health)
 	if len(bad) == 0 {
 		return rep.dismiss(s), nil
 	}
@@ -97,13 +97,13 @@ func (rep *LocalReplicaRepairer) healSuspect(
 		return outcomeRetryLater, err
 	case len(lostBlocks) > 0:
 		rep.reportDamage(s, pieces, lostBlocks)
-		return outcomeDamaged, rep.renewFarState(ctx, v, s, pieces)
+		return outcomeDamaged, rep.replaceDamagedSnapshot(ctx, v, s, pieces)
 	}
-	rep.emitFinding(s, Healed, pieces, bad)
-	return outcomeMended, nil
+	rep.emitEvent(s, Healed, pieces, bad)
+	return outcomeHealed, nil
 }
 
-func (rep *LocalReplicaRepairer) awaitsLogged(v *meta.StateView, s *suspectExtent) (bool, error) {
+func (rep *LocalReplicaRepairer) isPendingInLog(v *meta.StateView, s *suspectExtent) (bool, error) {
 	rep.viewMu.Lock()
 	defer rep.viewMu.Unlock()
 	return v.AwaitsPeer(s.id, rep.Self)
@@ -123,10 +123,10 @@ func (rep *LocalReplicaRepairer) mayBePartial(
 }
 
 // isShared reports whether the blocks of a piece are shared.
-func isShared(v *meta.StateView, k meta.InodeExtentPair) (bool, error) {
-	shared, err := v.Shared(k.Extent.Span.Extent)
-	return slices.ContainsFunc(shared, func(x meta.PeerBlocks) bool {
-		return len(x.Blocks.Intersect(blocksOf(k.Extent))) > 0
+func isShared(v *meta.StateView, piece meta.InodeExtentPair) (bool, error) {
+	shared, err := v.Shared(piece.Extent.Span.Extent)
+	return slices.ContainsFunc(shared, func(holder meta.PeerBlocks) bool {
+		return len(holder.Blocks.Intersect(blocksOf(piece.Extent))) > 0
 	}), err
 }
 
@@ -158,18 +158,18 @@ func (rep *LocalReplicaRepairer) expectedPieces(
 // has the parts for that file. The other files are unknown, so the pieces get the offset for which the extent was first
 // written.
 func (rep *LocalReplicaRepairer) sharedPieces(
-	s *suspectExtent, health blockstore.ExtentHealth, shared []meta.PeerBlocks, list []meta.InodeExtentPair,
+	s *suspectExtent, health blockstore.ExtentHealth, shared []meta.PeerBlocks, own []meta.InodeExtentPair,
 ) (
-	more []meta.InodeExtentPair,
+	pieces []meta.InodeExtentPair,
 ) {
 	var wanted blockset.Set
-	for _, x := range shared {
-		if x.Peer == rep.Self {
-			wanted = x.Blocks
+	for _, holder := range shared {
+		if holder.Peer == rep.Self {
+			wanted = holder.Blocks
 		}
 	}
-	for _, k := range list {
-		wanted = wanted.Minus(blocksOf(k.Extent))
+	for _, piece := range own {
+		wanted = wanted.Minus(blocksOf(piece.Extent))
 	}
 
 	location := placement.ExtentLocation{Data: 1}
@@ -177,9 +177,9 @@ func (rep *LocalReplicaRepairer) sharedPieces(
 	case health.Noted && health.Key != 0:
 		location.Key = health.Key
 		location.Blocks = health.Blocks
-	case len(list) > 0:
-		location.Key = list[0].Extent.Location.Key
-		location.Blocks = list[0].Extent.Location.Blocks
+	case len(own) > 0:
+		location.Key = own[0].Extent.Location.Key
+		location.Blocks = own[0].Extent.Location.Blocks
 	}
 
 	ino := s.ino
@@ -193,25 +193,25 @@ func (rep *LocalReplicaRepairer) sharedPieces(
 		if health.Noted {
 			e.Off += health.Note.Off &^ blockstore.FlagScattered
 		}
-		for _, x := range shared {
-			if x.Blocks.Overlaps(r) {
-				e.Location.Peers = append(e.Location.Peers, x.Peer)
+		for _, holder := range shared {
+			if holder.Blocks.Overlaps(r) {
+				e.Location.Peers = append(e.Location.Peers, holder.Peer)
 			}
 		}
-		more = append(more, meta.InodeExtentPair{Ino: ino, Extent: e})
+		pieces = append(pieces, meta.InodeExtentPair{Ino: ino, Extent: e})
 	}
-	return more
+	return pieces
 }
 
 // splitByHolders divides blocks into runs of which each peer holds all or nothing, so that one peer can answer a read
 // of a run. The files of a pack may have their other replicas on different peers.
 func splitByHolders(blocks blockset.Set, shared []meta.PeerBlocks) []blockset.Run {
 	list := []blockset.Run(blocks)
-	for _, x := range shared {
+	for _, holder := range shared {
 		var finer []blockset.Run
 		for _, r := range list {
 			whole := blockset.Set{r}
-			finer = append(append(finer, whole.Intersect(x.Blocks)...), whole.Minus(x.Blocks)...)
+			finer = append(append(finer, whole.Intersect(holder.Blocks)...), whole.Minus(holder.Blocks)...)
 		}
 		list = finer
 	}
@@ -235,24 +235,24 @@ func (rep *LocalReplicaRepairer) ownPieces(
 	if s.ino == meta.Striped {
 		return nil, nil
 	}
-	return slices.DeleteFunc(slices.Clone(s.filePieces), func(k meta.InodeExtentPair) bool {
-		return !rep.isHolderOf(k)
+	return slices.DeleteFunc(slices.Clone(s.filePieces), func(piece meta.InodeExtentPair) bool {
+		return !rep.isHolderOf(piece)
 	}), nil
 }
 
 func coveredBlocks(list []meta.InodeExtentPair) uint32 {
 	var all blockset.Set
-	for _, k := range list {
-		all = all.Union(blocksOf(k.Extent))
+	for _, piece := range list {
+		all = all.Union(blocksOf(piece.Extent))
 	}
 	return all.Len()
 }
 
 // lackingBlocks returns the blocks of pieces that a store in condition health does not have.
-func lackingBlocks(pieces []meta.InodeExtentPair, health blockstore.ExtentHealth) (bad blockset.Set) {
+func missingOrBadBlocks(pieces []meta.InodeExtentPair, health blockstore.ExtentHealth) (bad blockset.Set) {
 	good := health.Live.Minus(health.Bad)
-	for _, k := range pieces {
-		bad = bad.Union(blocksOf(k.Extent).Minus(good))
+	for _, piece := range pieces {
+		bad = bad.Union(blocksOf(piece.Extent).Minus(good))
 	}
 	return bad
 }
@@ -260,7 +260,7 @@ func lackingBlocks(pieces []meta.InodeExtentPair, health blockstore.ExtentHealth
 func blocksOf(e extent.Extent) blockset.Set { return blockset.Of(e.Span.First, e.Span.Count) }
 
 // blocksToMend returns the blocks to read and mend for those in bad that belong to e: in a sealed extent, whole runs.
-func blocksToMend(bad blockset.Set, e extent.Extent) blockset.Set {
+func blocksToFetch(bad blockset.Set, e extent.Extent) blockset.Set {
 	bad = bad.Intersect(blocksOf(e))
 	if l := e.Location; l.IsSealed() {
 		return bad.RoundOut(blockstore.RunBlocks, l.Blocks)
@@ -274,32 +274,32 @@ type fetchedBlocks struct {
 	runs   map[uint32][]byte // bytes by first block; the runs are disjoint
 }
 
-func (g *fetchedBlocks) add(r blockset.Run, b []byte) {
-	if g.runs == nil {
-		g.runs = map[uint32][]byte{}
+func (f *fetchedBlocks) add(r blockset.Run, b []byte) {
+	if f.runs == nil {
+		f.runs = map[uint32][]byte{}
 	}
-	g.runs[r.First] = b
-	g.blocks = g.blocks.Add(r)
+	f.runs[r.First] = b
+	f.blocks = f.blocks.Add(r)
 }
 
-func (g *fetchedBlocks) repairPatch(
+func (f *fetchedBlocks) repairPatch(
 	s *suspectExtent, pieces []meta.InodeExtentPair, health blockstore.ExtentHealth,
 ) blockstore.RepairPatch {
 	l := pieces[0].Extent.Location
-	p := blockstore.RepairPatch{ID: s.id, Blocks: health.Blocks, Set: g.blocks, Key: l.Key}
+	p := blockstore.RepairPatch{ID: s.id, Blocks: health.Blocks, Set: f.blocks, Key: l.Key}
 	p.Note = blockstore.ExtentOwner{
 		Ino: uint64(s.ino),
 		Off: pieces[0].Extent.Off - int64(pieces[0].Extent.Span.First)*blockstore.Size,
 	}
 
-	for _, k := range pieces {
+	for _, piece := range pieces {
 		if health.Blocks == 0 {
-			p.Blocks = max(p.Blocks, l.Blocks, k.Extent.Span.First+k.Extent.Span.Count)
+			p.Blocks = max(p.Blocks, l.Blocks, piece.Extent.Span.First+piece.Extent.Span.Count)
 		}
 	}
 
-	for _, first := range slices.Sorted(maps.Keys(g.runs)) {
-		p.Data = append(p.Data, g.runs[first]...)
+	for _, first := range slices.Sorted(maps.Keys(f.runs)) {
+		p.Data = append(p.Data, f.runs[first]...)
 	}
 	p.Sums = blockstore.SumsOf(p.Data, p.Set.Len(), l.IsSealed())
 	return p
@@ -310,14 +310,14 @@ func (g *fetchedBlocks) repairPatch(
 func (rep *LocalReplicaRepairer) fetchBlocks(
 	ctx context.Context, pieces []meta.InodeExtentPair, bad blockset.Set,
 ) (fetched fetchedBlocks, lostBlocks blockset.Set, err error) {
-	for _, k := range pieces {
-		l := rep.withoutSelf(k.Extent.Location)
-		for _, r := range blocksToMend(bad, k.Extent).Minus(fetched.blocks).Minus(lostBlocks) {
+	for _, piece := range pieces {
+		l := rep.withoutSelf(piece.Extent.Location)
+		for _, r := range blocksToFetch(bad, piece.Extent).Minus(fetched.blocks).Minus(lostBlocks) {
 			if len(l.Peers) == 0 {
 				lostBlocks = lostBlocks.Add(r)
 				continue
 			}
-			lost, fetchErr := rep.fetchAroundGaps(ctx, k.Extent, l, r, &fetched)
+			lost, fetchErr := rep.fetchAroundGaps(ctx, piece.Extent, l, r, &fetched)
 			lostBlocks = lostBlocks.Union(lost)
 			if fetchErr != nil {
 				err = fetchErr
@@ -405,8 +405,8 @@ func (rep *LocalReplicaRepairer) deleteFreedBlocks(ctx context.Context, s *suspe
 			return err
 		}
 		pieces, _, err := rep.expectedPieces(v, s, blockstore.ExtentHealth{})
-		for _, k := range pieces {
-			set = set.Minus(blocksOf(k.Extent))
+		for _, piece := range pieces {
+			set = set.Minus(blocksOf(piece.Extent))
 		}
 		if err != nil || len(set) == 0 {
 			return err
@@ -433,7 +433,7 @@ func (rep *LocalReplicaRepairer) retireReplica(
 		if err := rep.MoveShard(ctx, pieces[0].Extent); err != nil {
 			return outcomeRetryLater, err // readers rebuild the shard meanwhile
 		}
-		rep.emitFinding(s, Retired, pieces, lackingBlocks(pieces, blockstore.ExtentHealth{}))
+		rep.emitEvent(s, Retired, pieces, missingOrBadBlocks(pieces, blockstore.ExtentHealth{}))
 		return outcomeRetired, nil
 	}
 
@@ -442,18 +442,18 @@ func (rep *LocalReplicaRepairer) retireReplica(
 		return outcomeRetryLater, err
 	}
 
-	for _, k := range allPieces {
-		l := rep.withoutSelf(k.Extent.Location)
-		span := l.StoredSpan(k.Extent.Span)
+	for _, piece := range allPieces {
+		l := rep.withoutSelf(piece.Extent.Location)
+		span := l.StoredSpan(piece.Extent.Span)
 		if err := rep.Read(ctx, span, l, make([]byte, blockstore.BytesOf(span.Count, l.IsSealed()))); err != nil {
 			return outcomeRetryLater, err
 		}
-		if err := withdrawHolder(ctx, rep.Propose, rep.Self, k); err != nil {
+		if err := withdrawHolder(ctx, rep.Propose, rep.Self, piece); err != nil {
 			return outcomeRetryLater, err
 		}
 	}
 
-	rep.emitFinding(s, Retired, pieces, lackingBlocks(pieces, blockstore.ExtentHealth{}))
+	rep.emitEvent(s, Retired, pieces, missingOrBadBlocks(pieces, blockstore.ExtentHealth{}))
 	return outcomeRetired, nil
 }
 
@@ -479,9 +479,9 @@ func (rep *LocalReplicaRepairer) piecesInAllMaps(
 		if found, pos, done, err = v.Replicas(rep.Self, pos, WalkStep); err != nil {
 			return nil, err
 		}
-		for _, k := range found {
-			if k.Extent.Span.Extent == id {
-				list = append(list, k)
+		for _, piece := range found {
+			if piece.Extent.Span.Extent == id {
+				list = append(list, piece)
 			}
 		}
 	}

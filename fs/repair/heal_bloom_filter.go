@@ -7,12 +7,12 @@ import (
 )
 
 // An extentSuspicionReason says why a LocalReplicaRepairer must look at an extent that is not in its table.
-type extentSuspicionReason byte
+type markKind byte
 
 const (
-	markReported extentSuspicionReason = iota + 1 // it is not checked yet
-	markMissing                                   // it is counted as bad, and the store's index shows that
-	markRotten                                    // it is counted as bad, and only a read shows that
+	markReported markKind = iota + 1 // it is not checked yet
+	markMissing                      // it is counted as bad, and the store's index shows that
+	markRotten                       // it is counted as bad, and only a read shows that
 )
 
 const (
@@ -25,31 +25,31 @@ var markSeed = maphash.MakeSeed()
 // suspectBloomFilter is a Bloom filter of marked extents. The zero value is empty, and takes no memory.
 type suspectBloomFilter []uint64
 
-func markBits(id blockstore.ID, reason extentSuspicionReason) (bits [markHashes]uint32) {
+func markBits(id blockstore.ID, kind markKind) (bits [markHashes]uint32) {
 	sum := maphash.Comparable(markSeed, struct {
 		blockstore.ID
-		extentSuspicionReason
-	}{id, reason})
+		markKind
+	}{id, kind})
 	for i := range bits {
 		bits[i] = (uint32(sum) + uint32(i)*uint32(sum>>32|1)) % (markWords * 64)
 	}
 	return bits
 }
 
-func (f *suspectBloomFilter) add(id blockstore.ID, reason extentSuspicionReason) {
+func (f *suspectBloomFilter) add(id blockstore.ID, kind markKind) {
 	if *f == nil {
 		*f = make(suspectBloomFilter, markWords)
 	}
-	for _, b := range markBits(id, reason) {
+	for _, b := range markBits(id, kind) {
 		(*f)[b/64] |= 1 << (b % 64)
 	}
 }
 
-func (f suspectBloomFilter) has(id blockstore.ID, reason extentSuspicionReason) bool {
+func (f suspectBloomFilter) has(id blockstore.ID, kind markKind) bool {
 	if f == nil {
 		return false
 	}
-	for _, b := range markBits(id, reason) {
+	for _, b := range markBits(id, kind) {
 		if f[b/64]&(1<<(b%64)) == 0 {
 			return false
 		}

@@ -42,7 +42,7 @@ type HealStats struct {
 }
 
 // noteRot records whether only a read can clear a suspect. Known rot stays so while its disk is away.
-func (s *suspectExtent) noteRot(health blockstore.ExtentHealth) {
+func (s *suspectExtent) updateRotState(health blockstore.ExtentHealth) {
 	s.mayBeRotten = len(health.Bad) > 0 || s.reportedState == Rotten
 	if s.mayBeRotten && s.reportedState == Missing {
 		s.reportedState = Rotten
@@ -54,7 +54,7 @@ func (rep *LocalReplicaRepairer) reportBadReplica(
 	s *suspectExtent, pieces []meta.InodeExtentPair, bad blockset.Set, health blockstore.ExtentHealth,
 ) {
 	rep.mu.Lock()
-	s.noteRot(health)
+	s.updateRotState(health)
 	rep.mu.Unlock()
 	if s.reportedState != "" {
 		return
@@ -72,7 +72,7 @@ func (rep *LocalReplicaRepairer) reportBadReplica(
 		rep.stats.Missing++
 	}
 	rep.mu.Unlock()
-	rep.emitFinding(s, state, pieces, bad)
+	rep.emitEvent(s, state, pieces, bad)
 }
 
 // noteUnreadable records the blocks of a suspect that could not be fetched. Every holder lacks those in lostBlocks, and
@@ -80,7 +80,7 @@ func (rep *LocalReplicaRepairer) reportBadReplica(
 func (rep *LocalReplicaRepairer) noteUnreadable(
 	s *suspectExtent, e extent.Extent, bad, lostBlocks, unreachableBlocks blockset.Set,
 ) {
-	if rep.countedByOthers(e) {
+	if rep.countedByDataShards(e) {
 		lostBlocks = nil
 	}
 	rep.mu.Lock()
@@ -91,7 +91,7 @@ func (rep *LocalReplicaRepairer) noteUnreadable(
 }
 
 // countedByOthers reports whether e is parity, and the peers of all data shards are there to count their own losses.
-func (rep *LocalReplicaRepairer) countedByOthers(e extent.Extent) bool {
+func (rep *LocalReplicaRepairer) countedByDataShards(e extent.Extent) bool {
 	l := e.Location
 	if !l.IsStriped() || placement.ShardNumber(e.Span.Extent) < int(l.Data) {
 		return false
@@ -105,14 +105,14 @@ func (rep *LocalReplicaRepairer) reportDamage(
 	s *suspectExtent, pieces []meta.InodeExtentPair, lostBlocks blockset.Set,
 ) {
 	var list []BadReplicaEvent
-	for _, k := range pieces {
-		for _, r := range lostBlocks.Intersect(blocksOf(k.Extent)) {
+	for _, piece := range pieces {
+		for _, r := range lostBlocks.Intersect(blocksOf(piece.Extent)) {
 			list = append(list, BadReplicaEvent{
 				State:  Damaged,
-				Ino:    k.Ino,
+				Ino:    piece.Ino,
 				Extent: s.id,
 				Blocks: r.End - r.First,
-				Off:    k.Extent.Off + int64(r.First-k.Extent.Span.First)*blockstore.Size,
+				Off:    piece.Extent.Off + int64(r.First-piece.Extent.Span.First)*blockstore.Size,
 			})
 		}
 	}
@@ -127,22 +127,22 @@ func (rep *LocalReplicaRepairer) reportDamage(
 	}
 	rep.mu.Unlock()
 	if isFirstReport {
-		rep.emitFinding(s, Damaged, pieces, lostBlocks)
+		rep.emitEvent(s, Damaged, pieces, lostBlocks)
 	}
 }
 
-func (rep *LocalReplicaRepairer) emitFinding(
+func (rep *LocalReplicaRepairer) emitEvent(
 	s *suspectExtent, state BadReplicaState, pieces []meta.InodeExtentPair, bad blockset.Set,
 ) {
 	if s.countedBefore || (s.inRecount && s.reportedState != Rotten) { // there may be millions
 		return
 	}
 
-	f := BadReplicaEvent{State: state, Ino: s.ino, Extent: s.id, Blocks: bad.Len()}
-	for _, k := range pieces {
-		if badInPiece := bad.Intersect(blocksOf(k.Extent)); len(badInPiece) > 0 {
-			f.Ino = k.Ino
-			f.Off = k.Extent.Off + int64(badInPiece[0].First-k.Extent.Span.First)*blockstore.Size
+	event := BadReplicaEvent{State: state, Ino: s.ino, Extent: s.id, Blocks: bad.Len()}
+	for _, piece := range pieces {
+		if badInPiece := bad.Intersect(blocksOf(piece.Extent)); len(badInPiece) > 0 {
+			event.Ino = piece.Ino
+			event.Off = piece.Extent.Off + int64(badInPiece[0].First-piece.Extent.Span.First)*blockstore.Size
 			break
 		}
 	}
@@ -156,9 +156,9 @@ func (rep *LocalReplicaRepairer) emitFinding(
 			level = slog.LevelError
 		}
 		rep.Log.Log(context.Background(), level, "replica: "+string(state),
-			"ino", f.Ino, "extent", f.Extent, "offset", f.Off, "blocks", f.Blocks)
+			"ino", event.Ino, "extent", event.Extent, "offset", event.Off, "blocks", event.Blocks)
 	}
 	if rep.OnEvent != nil {
-		rep.OnEvent(f)
+		rep.OnEvent(event)
 	}
 }

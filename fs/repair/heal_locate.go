@@ -11,18 +11,18 @@ import (
 )
 
 // newSuspect returns a suspect for the extent of a piece.
-func newSuspect(k meta.InodeExtentPair) *suspectExtent {
-	s := &suspectExtent{id: k.Extent.Span.Extent, ino: k.Ino}
-	if isWhole(k) {
-		s.locatedIn = k.Ino
-		s.filePieces = []meta.InodeExtentPair{k}
+func newSuspect(piece meta.InodeExtentPair) *suspectExtent {
+	s := &suspectExtent{id: piece.Extent.Span.Extent, ino: piece.Ino}
+	if isWhole(piece) {
+		s.locatedIn = piece.Ino
+		s.filePieces = []meta.InodeExtentPair{piece}
 	}
 	return s
 }
 
 // isWhole reports whether a piece is known to be all of its extent. Only sealed extents have their length in the map.
-func isWhole(k meta.InodeExtentPair) bool {
-	return k.Extent.Location.IsSealed() && k.Extent.Span.Count == k.Extent.Location.Blocks
+func isWhole(piece meta.InodeExtentPair) bool {
+	return piece.Extent.Location.IsSealed() && piece.Extent.Span.Count == piece.Extent.Location.Blocks
 }
 
 // locatePieces finds the pieces that suspects have in their files. It reads a file's map at most once for all of them.
@@ -74,8 +74,8 @@ func (rep *LocalReplicaRepairer) locatePieces(
 	return nil
 }
 
-func (rep *LocalReplicaRepairer) isHolderOf(k meta.InodeExtentPair) bool {
-	return slices.Contains(k.Extent.Location.Peers, rep.Self)
+func (rep *LocalReplicaRepairer) isHolderOf(piece meta.InodeExtentPair) bool {
+	return slices.Contains(piece.Extent.Location.Peers, rep.Self)
 }
 
 // locateQuickly looks where the pieces were last, and where the extent was written. It reports whether that sufficed.
@@ -110,8 +110,8 @@ func (s *suspectExtent) locateQuickly(
 func refreshPieces(
 	v *meta.StateView, pieces []meta.InodeExtentPair,
 ) (list []meta.InodeExtentPair, err error) {
-	for _, k := range pieces {
-		current, err := v.Pieces(k.Extent.Span.Extent, k.Ino, k.Extent.Off, k.Extent.Span.Bytes())
+	for _, piece := range pieces {
+		current, err := v.Pieces(piece.Extent.Span.Extent, piece.Ino, piece.Extent.Off, piece.Extent.Span.Bytes())
 		if err != nil {
 			return nil, err
 		}
@@ -124,9 +124,9 @@ func refreshPieces(
 func collectPieces(v *meta.StateView, ino meta.Ino, pieces map[blockstore.ID][]meta.InodeExtentPair) error {
 	for pos, step := (meta.ExtentScanCursor{Ino: ino}), 2; ; step = min(2*step, WalkStep) { // most files are small
 		found, next, done, err := v.Replicas(cluster.PeerID{}, pos, step)
-		for _, k := range found {
-			if list, asked := pieces[k.Extent.Span.Extent]; asked && k.Ino == ino {
-				pieces[k.Extent.Span.Extent] = append(list, k)
+		for _, piece := range found {
+			if list, wanted := pieces[piece.Extent.Span.Extent]; wanted && piece.Ino == ino {
+				pieces[piece.Extent.Span.Extent] = append(list, piece)
 			}
 		}
 		if pos = next; err != nil || done || pos.Ino != ino {

@@ -21,18 +21,18 @@ const (
 // healQueueOverflow stands for the suspects that have no room in a LocalReplicaRepairer's table. They are marked and
 // counted, in memory of a fixed size. A recount walks over the maps, tries to heal each marked extent, and replaces
 // marks and counts.
-type healQueueOverflow struct {
+type suspectOverflow struct {
 	marks               suspectBloomFilter
 	count               badReplicaCounts
 	needsRecount        bool // a recount may find something that the last one has not found
 	recountsSinceChange int  // recounts since the last change
 	lastRecountEnd      time.Time
 	lastRecountTime     time.Duration
-	recount             *overflowHealPass // nil between two recounts; only Run changes it
+	recount             *recountPass // nil between two recounts; only Run changes it
 }
 
 // overflowHealPass is a walk over the marked extents.
-type overflowHealPass struct {
+type recountPass struct {
 	unhealedMarks suspectBloomFilter // extents that it could not heal
 	count         badReplicaCounts   // of those
 	newMarks      suspectBloomFilter // extents that were marked since it began
@@ -62,16 +62,16 @@ func (c *badReplicaCounts) add(s *suspectExtent) {
 	c.unreadableBytes += s.unreadableBytes
 }
 
-func (c badReplicaCounts) atLeast(u badReplicaCounts) badReplicaCounts {
-	return badReplicaCounts{max(c.waiting, u.waiting), max(c.damaged, u.damaged),
-		max(c.unreadableBytes, u.unreadableBytes)}
+func (c badReplicaCounts) atLeast(other badReplicaCounts) badReplicaCounts {
+	return badReplicaCounts{max(c.waiting, other.waiting), max(c.damaged, other.damaged),
+		max(c.unreadableBytes, other.unreadableBytes)}
 }
 
 // isBad reports whether s counts as a bad replica. Rot counts before it is reported, because a rotten header leaves the
 // file unknown until the next walk.
 func (s *suspectExtent) isBad() bool { return s.reportedState != "" || s.knownMissing || s.mayBeRotten }
 
-func (s *suspectExtent) suspicionReason() extentSuspicionReason {
+func (s *suspectExtent) markKind() markKind {
 	switch {
 	case s.reportedState == "" && !s.knownMissing:
 		return markReported
@@ -85,9 +85,9 @@ func (s *suspectExtent) suspicionReason() extentSuspicionReason {
 func (rep *LocalReplicaRepairer) moveToOverflowLocked(s *suspectExtent) {
 	overflow := &rep.overflow
 	if overflow.recount != nil {
-		overflow.recount.newMarks.add(s.id, s.suspicionReason())
+		overflow.recount.newMarks.add(s.id, s.markKind())
 	}
-	if overflow.marks.has(s.id, s.suspicionReason()) {
+	if overflow.marks.has(s.id, s.markKind()) {
 		return
 	}
 
@@ -99,7 +99,7 @@ func (rep *LocalReplicaRepairer) moveToOverflowLocked(s *suspectExtent) {
 		overflow.count.add(s)
 	}
 
-	overflow.marks.add(s.id, s.suspicionReason())
+	overflow.marks.add(s.id, s.markKind())
 	if !overflow.needsRecount {
 		overflow.needsRecount = true
 		clock.Wake(rep.wake)
@@ -107,7 +107,7 @@ func (rep *LocalReplicaRepairer) moveToOverflowLocked(s *suspectExtent) {
 }
 
 // recountDue returns the recount that has work now, or else the time until there may be one.
-func (rep *LocalReplicaRepairer) recountDue() (*overflowHealPass, time.Duration) {
+func (rep *LocalReplicaRepairer) recountDue() (*recountPass, time.Duration) {
 	now := rep.now()
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
@@ -126,7 +126,7 @@ func (rep *LocalReplicaRepairer) recountDue() (*overflowHealPass, time.Duration)
 		if left := overflow.lastRecountEnd.Add(pause).Sub(now); left > 0 {
 			return nil, left
 		}
-		overflow.recount = &overflowHealPass{began: now, followsChange: overflow.needsRecount}
+		overflow.recount = &recountPass{began: now, followsChange: overflow.needsRecount}
 		overflow.needsRecount = false
 	}
 
@@ -137,24 +137,24 @@ func (rep *LocalReplicaRepairer) recountDue() (*overflowHealPass, time.Duration)
 }
 
 // advanceRecount does a small part of a recount, so that the table's suspects need not wait for its end.
-func (rep *LocalReplicaRepairer) advanceRecount(ctx context.Context, w *overflowHealPass) {
+func (rep *LocalReplicaRepairer) advanceRecount(ctx context.Context, pass *recountPass) {
 	var err error
-	switch n := min(len(w.queue), healBatch); {
+	switch n := min(len(pass.queue), healBatch); {
 	case n > 0:
-		err = rep.healSuspects(ctx, w.queue[:n], func(s *suspectExtent, o healOutcome, _ error) {
-			rep.recordRecountOutcome(w, s, o)
+		err = rep.healSuspects(ctx, pass.queue[:n], func(s *suspectExtent, outcome healOutcome, _ error) {
+			rep.recordRecountOutcome(pass, s, outcome)
 		})
 		if err == nil {
-			w.queue = w.queue[n:]
+			pass.queue = pass.queue[n:]
 		}
-	case !w.done:
-		err = rep.queueMarked(ctx, w)
+	case !pass.done:
+		err = rep.queueMarked(ctx, pass)
 	default:
-		rep.endRecount(w)
+		rep.endRecount(pass)
 	}
 
 	if err != nil {
-		w.resumeAt = rep.now().Add(healRetryFirst)
+		pass.resumeAt = rep.now().Add(healRetryFirst)
 		if rep.Log != nil {
 			rep.Log.Debug("the recount of bad replicas is interrupted", "err", err)
 		}
@@ -162,13 +162,13 @@ func (rep *LocalReplicaRepairer) advanceRecount(ctx context.Context, w *overflow
 }
 
 // queueMarked makes suspects of the marked extents among the next records.
-func (rep *LocalReplicaRepairer) queueMarked(ctx context.Context, w *overflowHealPass) error {
+func (rep *LocalReplicaRepairer) queueMarked(ctx context.Context, pass *recountPass) error {
 	v, err := rep.LatestView(ctx)
 	if err != nil {
 		return err
 	}
 	defer v.Close()
-	found, next, done, err := v.Replicas(rep.Self, w.pos, recountStep.Max())
+	found, next, done, err := v.Replicas(rep.Self, pass.pos, recountStep.Max())
 	if err != nil {
 		return err
 	}
@@ -176,22 +176,22 @@ func (rep *LocalReplicaRepairer) queueMarked(ctx context.Context, w *overflowHea
 
 	var queue []*suspectExtent
 	queueIndex := map[blockstore.ID]int{}
-	for i, s := range rep.filterMarked(ctx, v, w, found) {
+	for i, s := range rep.filterMarked(ctx, v, pass, found) {
 		if s == nil {
 			continue
 		}
 		if at, queued := queueIndex[s.id]; !queued {
 			queueIndex[s.id] = len(queue)
 			queue = append(queue, s)
-		} else if counted, err := isShared(v, found[i]); err == nil && !counted {
+		} else if shared, err := isShared(v, found[i]); err == nil && !shared {
 			queue[at] = s // the better file, as in findFiles
 		}
 	}
 
 	if err = rep.locatePieces(v, queue, make([]blockstore.ExtentHealth, len(queue))); err == nil {
-		w.queue = queue
-		w.pos = next
-		w.done = done
+		pass.queue = queue
+		pass.pos = next
+		pass.done = done
 	}
 	return err
 }
@@ -199,16 +199,16 @@ func (rep *LocalReplicaRepairer) queueMarked(ctx context.Context, w *overflowHea
 // filterMarked returns a suspect for each piece that needs a check, and nil for the others. It reads no blocks, so a
 // disk that has returned costs little. It leaves missing pieces that another peer has to the survey.
 func (rep *LocalReplicaRepairer) filterMarked(
-	ctx context.Context, v *meta.StateView, w *overflowHealPass, pieces []meta.InodeExtentPair,
+	ctx context.Context, v *meta.StateView, pass *recountPass, pieces []meta.InodeExtentPair,
 ) []*suspectExtent {
 	list := make([]*suspectExtent, len(pieces))
 	heldElsewhere := make([]bool, len(pieces))
 	var markedIndexes []int
-	for i, k := range pieces {
-		s, seen := rep.markedSuspect(w, k)
-		if seen && isWhole(k) { // the filter errs, unless a second record names the extent
-			counted, err := isShared(v, k)
-			seen = counted || err != nil
+	for i, piece := range pieces {
+		s, seen := rep.markedSuspect(pass, piece)
+		if seen && isWhole(piece) { // the filter errs, unless a second record names the extent
+			shared, err := isShared(v, piece)
+			seen = shared || err != nil
 		}
 		if s != nil && !seen {
 			list[i] = s
@@ -230,17 +230,17 @@ func (rep *LocalReplicaRepairer) filterMarked(
 		}
 	})
 
-	w.needsSurvey = w.needsSurvey || slices.Contains(heldElsewhere, true)
+	pass.needsSurvey = pass.needsSurvey || slices.Contains(heldElsewhere, true)
 	return list
 }
 
 // markedSuspect returns a suspect for a marked extent, or nil. seen says that w may have counted it.
 func (rep *LocalReplicaRepairer) markedSuspect(
-	w *overflowHealPass, k meta.InodeExtentPair,
+	pass *recountPass, piece meta.InodeExtentPair,
 ) (s *suspectExtent, seen bool) {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
-	id := k.Extent.Span.Extent
+	id := piece.Extent.Span.Extent
 	marked := rep.overflow.marks
 	counted := marked.isCounted(id)
 	needsRead := marked.needsRead(id)
@@ -248,7 +248,7 @@ func (rep *LocalReplicaRepairer) markedSuspect(
 		return nil, false
 	}
 
-	s = newSuspect(k)
+	s = newSuspect(piece)
 	s.inRecount = true
 	s.foundByWalk = true
 	s.mayBeRotten = needsRead
@@ -260,22 +260,22 @@ func (rep *LocalReplicaRepairer) markedSuspect(
 	if marked.has(id, markRotten) {
 		s.reportedState = Rotten
 	}
-	return s, w.unhealedMarks.isCounted(id)
+	return s, pass.unhealedMarks.isCounted(id)
 }
 
 // recordRecountOutcome is recordOutcome for a suspect of a recount.
-func (rep *LocalReplicaRepairer) recordRecountOutcome(w *overflowHealPass, s *suspectExtent, o healOutcome) {
+func (rep *LocalReplicaRepairer) recordRecountOutcome(pass *recountPass, s *suspectExtent, outcome healOutcome) {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
-	if !rep.countOutcomeLocked(o) {
-		w.unhealedMarks.add(s.id, s.suspicionReason())
-		w.count.add(s)
-		rep.overflow.count = rep.overflow.count.atLeast(w.count)
+	if !rep.countOutcomeLocked(outcome) {
+		pass.unhealedMarks.add(s.id, s.markKind())
+		pass.count.add(s)
+		rep.overflow.count = rep.overflow.count.atLeast(pass.count)
 	}
 }
 
-func (rep *LocalReplicaRepairer) endRecount(w *overflowHealPass) {
-	if w.needsSurvey {
+func (rep *LocalReplicaRepairer) endRecount(pass *recountPass) {
+	if pass.needsSurvey {
 		rep.RequestSurvey() // before the counts fall
 	}
 
@@ -283,15 +283,15 @@ func (rep *LocalReplicaRepairer) endRecount(w *overflowHealPass) {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
 	overflow := &rep.overflow
-	if w.unhealedMarks.merge(w.newMarks) {
+	if pass.unhealedMarks.merge(pass.newMarks) {
 		overflow.needsRecount = true // the walk has missed some, so the old counts stay
 	} else {
-		overflow.count = w.count
+		overflow.count = pass.count
 	}
 
-	overflow.marks = w.unhealedMarks
+	overflow.marks = pass.unhealedMarks
 	overflow.recount = nil
 	overflow.lastRecountEnd = now
-	overflow.lastRecountTime = now.Sub(w.began)
+	overflow.lastRecountTime = now.Sub(pass.began)
 	overflow.recountsSinceChange++
 }

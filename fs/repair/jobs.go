@@ -46,9 +46,9 @@ type Jobs struct {
 	hooks     ClusterHooks
 	isCopying atomic.Bool
 	isStuck   atomic.Bool
-	noRoom    noRoomBackoff // used only by copiesJob
+	noSpace   noSpaceBackoff // used only by copiesJob
 
-	owesRepairDone atomic.Bool // this peer has reported a stuck repair, and not yet its end
+	reportedStuck atomic.Bool // this peer has reported a stuck repair, and not yet its end
 
 	mu      sync.Mutex
 	episode repairEpisode
@@ -63,11 +63,11 @@ func (j *Jobs) Jobs() []job.Job {
 		j.backlinksJob(),
 		j.quotasJob(),
 		j.copiesJob(),
-		j.farCopiesJob(),
-		j.farLagJob(),
-		j.farStateJob(),
-		j.farOnlyJob(),
-		j.loggedJob(),
+		j.offsiteCopiesJob(),
+		j.offsiteLagJob(),
+		j.offsiteSnapshotJob(),
+		j.offsiteOnlyJob(),
+		j.loggedExtentsJob(),
 		j.orphansJob(),
 		j.pruneJob(),
 		j.trashJob(),
@@ -77,9 +77,9 @@ func (j *Jobs) Jobs() []job.Job {
 }
 
 func (j *Jobs) measureProgress(ctx context.Context) (job.StepResult, error) {
-	left := j.hooks.Safety().Below.Bytes()
-	j.Progress.Observe(time.Now(), left)
-	if left == 0 {
+	remaining := j.hooks.Safety().Below.Bytes()
+	j.Progress.Observe(time.Now(), remaining)
+	if remaining == 0 {
 		return job.Done, nil
 	}
 	return job.Done, job.Count(ctx, nil)

@@ -45,7 +45,7 @@ func (f *RaftLogExtentFlusher) StorePending(ctx context.Context) (deletable uint
 	index := v.Index()
 	var ids []blockstore.ID
 	if index != f.storedIndex {
-		ids, err = f.putAwaited(ctx, v)
+		ids, err = f.putPending(ctx, v)
 	}
 	v.Close()
 
@@ -67,7 +67,7 @@ func (f *RaftLogExtentFlusher) StorePending(ctx context.Context) (deletable uint
 }
 
 // putAwaited returns the extents that the store has accepted, also after an error.
-func (f *RaftLogExtentFlusher) putAwaited(
+func (f *RaftLogExtentFlusher) putPending(
 	ctx context.Context, v *meta.StateView,
 ) (ids []blockstore.ID, failure error) {
 	list, err := v.AllLogged()
@@ -79,17 +79,17 @@ func (f *RaftLogExtentFlusher) putAwaited(
 			continue
 		}
 
-		x, err := v.LoggedExtent(logged.Span.Extent)
-		if err == nil && x == nil {
+		stored, err := v.LoggedExtent(logged.Span.Extent)
+		if err == nil && stored == nil {
 			err = fault.New("store logged extent", fault.Corrupt, "the state lacks the bytes of %v", logged.Span.Extent)
 		}
 		if err == nil {
-			err = f.Store.Put(ctx, *x)
+			err = f.Store.Put(ctx, *stored)
 		}
 
 		switch {
 		case err == nil:
-			ids = append(ids, x.ID)
+			ids = append(ids, stored.ID)
 		case errors.Is(err, fault.Corrupt), errors.Is(err, fault.Exist): // only this extent is affected
 			failure = err
 		default:
@@ -100,21 +100,21 @@ func (f *RaftLogExtentFlusher) putAwaited(
 }
 
 // sync returns those of the extents that are on disk. A sync also succeeds if a disk was lost since the put.
-func (f *RaftLogExtentFlusher) sync(ctx context.Context, ids []blockstore.ID) (safe []blockstore.ID, err error) {
+func (f *RaftLogExtentFlusher) sync(ctx context.Context, ids []blockstore.ID) (durable []blockstore.ID, err error) {
 	if err := f.Store.Sync(ctx); err != nil {
 		return nil, err
 	}
 	for _, id := range ids {
 		live, err := f.Store.Live(ctx, id)
 		if err != nil {
-			return safe, err
+			return durable, err
 		}
 		if len(live) == 0 {
-			return safe, fault.New("store logged extent", fault.NotExist, "%v is gone after its put", id)
+			return durable, fault.New("store logged extent", fault.NotExist, "%v is gone after its put", id)
 		}
-		safe = append(safe, id)
+		durable = append(durable, id)
 	}
-	return safe, nil
+	return durable, nil
 }
 
 // confirmStored proposes that the extents no longer wait for a peer.
@@ -131,7 +131,7 @@ func confirmStored(
 }
 
 // loggedJob drops logged extents that wait for former members.
-func (j *Jobs) loggedJob() job.Job {
+func (j *Jobs) loggedExtentsJob() job.Job {
 	return job.Job{
 		Name:    "logged extents",
 		Every:   10 * time.Second,
@@ -145,14 +145,14 @@ func (j *Jobs) loggedJob() job.Job {
 // ExcuseFormerPeers stops waiting for removed and lost peers to store logged extents. But if no peer has stored an
 // extent, the state may have its only copy, and keeps it for as long as a file uses it.
 func (rp *Repairer) StopWaitingForFormerPeers(ctx context.Context) error {
-	excused, err := rp.excusedExtents()
-	for p, ids := range excused {
+	byPeer, err := rp.extentsOfFormerPeers()
+	for p, ids := range byPeer {
 		err = errors.Join(err, confirmStored(ctx, rp.opts.Propose, p, ids))
 	}
 	return err
 }
 
-func (rp *Repairer) excusedExtents() (map[cluster.PeerID][]blockstore.ID, error) {
+func (rp *Repairer) extentsOfFormerPeers() (map[cluster.PeerID][]blockstore.ID, error) {
 	v, err := rp.opts.View()
 	if err != nil {
 		return nil, err
@@ -167,23 +167,25 @@ func (rp *Repairer) excusedExtents() (map[cluster.PeerID][]blockstore.ID, error)
 	if err != nil {
 		return nil, err
 	}
-	list = slices.DeleteFunc(list, func(w meta.LoggedExtentInfo) bool { return len(Without(w.Waiting, members)) == 0 })
+	list = slices.DeleteFunc(list, func(info meta.LoggedExtentInfo) bool {
+		return len(Without(info.Waiting, members)) == 0
+	})
 	candidates := make([]pool.OrphanReplica, len(list))
-	for i, w := range list {
-		candidates[i] = pool.OrphanReplica{Span: w.Span, Note: w.Note}
+	for i, info := range list {
+		candidates[i] = pool.OrphanReplica{Span: info.Span, Note: info.Note}
 	}
 	isReferenced, err := AreReferenced(v, candidates)
 	if err != nil {
 		return nil, err
 	}
 
-	excused := map[cluster.PeerID][]blockstore.ID{}
-	for i, w := range list {
-		for _, p := range Without(w.Waiting, members) {
-			if w.Stored || !isReferenced[i] {
-				excused[p] = append(excused[p], w.Span.Extent)
+	byPeer := map[cluster.PeerID][]blockstore.ID{}
+	for i, info := range list {
+		for _, p := range Without(info.Waiting, members) {
+			if info.Stored || !isReferenced[i] {
+				byPeer[p] = append(byPeer[p], info.Span.Extent)
 			}
 		}
 	}
-	return excused, nil
+	return byPeer, nil
 }

@@ -39,13 +39,13 @@ func (c *LostFileTailChecker) BeginChecks(ctx context.Context) error {
 
 // endSteps is the number of steps that a check usually needs at most: to report, to cut, to report the pieces that the
 // cut has moved to a shadow, and to finish.
-const endSteps = 4
+const tailCheckStepsMax = 4
 
 // ContinueChecks answers the checks that wait for this peer, and removes lost pieces from their files. It returns those
 // files, also after an error.
 func (c *LostFileTailChecker) ContinueChecks(ctx context.Context) (shortened []meta.Ino, err error) {
 	return c.filterFiles((*meta.StateView).FilesWithTailChecks, func(ino meta.Ino) (changed bool, _ error) {
-		for range endSteps {
+		for range tailCheckStepsMax {
 			done, err := c.proposePlanned(ctx, ino, c.nextOps)
 			changed = changed || slices.ContainsFunc(done, changesFile)
 			if err != nil || len(done) == 0 {
@@ -187,23 +187,23 @@ func (c *LostFileTailChecker) checkPieces(
 	ctx context.Context, f fileUnderTailCheck, check meta.PowerCutTailCheck,
 ) (found missingTailPieces, _ error) {
 	// A disk may leave during the look-ups, so Whole is asked before and after them.
-	wasWhole := c.AllDisksReadable()
+	wasReadable := c.AllDisksReadable()
 	pieces, more, err := f.view.CheckedPieces(f.inode.Ino, check)
 	if err != nil {
 		return found, err
 	}
 
-	for _, m := range pieces {
-		found.othersHoldPieces = found.othersHoldPieces || !slices.Contains(m.Extent.Holders(), c.Self)
-		if lost, err := hasLost(ctx, f.view, c.Store, c.Self, m.Extent); err != nil {
+	for _, piece := range pieces {
+		found.othersHoldPieces = found.othersHoldPieces || !slices.Contains(piece.Extent.Holders(), c.Self)
+		if lost, err := hasLost(ctx, f.view, c.Store, c.Self, piece.Extent); err != nil {
 			return found, err
 		} else if lost {
-			found.missing = append(found.missing, m)
+			found.missing = append(found.missing, piece)
 		}
 	}
 
 	found.hasMorePieces = more
-	found.lossIsCertain = len(found.missing) == 0 || (wasWhole && c.AllDisksReadable())
+	found.lossIsCertain = len(found.missing) == 0 || (wasReadable && c.AllDisksReadable())
 	found.writerEnded, err = f.view.WriterEnded(check)
 	return found, err
 }
@@ -218,10 +218,10 @@ func (c *LostFileTailChecker) reportOps(
 
 	var holes extent.Map
 	unreported := map[meta.Ino]extent.Map{}
-	for _, m := range found.missing {
-		switch e := m.Extent; {
-		case len(e.Holders()) > 1 || m.Ino.IsShadow() || (check.DataGen == f.inode.DataGen && e.Off < check.Lost):
-			unreported[m.Ino] = append(unreported[m.Ino], e)
+	for _, piece := range found.missing {
+		switch e := piece.Extent; {
+		case len(e.Holders()) > 1 || piece.Ino.IsShadow() || (check.DataGen == f.inode.DataGen && e.Off < check.Lost):
+			unreported[piece.Ino] = append(unreported[piece.Ino], e)
 		case check.DataGen != f.inode.DataGen && found.writerEnded:
 			holes = append(holes, e)
 		}

@@ -51,9 +51,9 @@ type MissingReplicaDetector struct {
 	RegisteringDisk func() bool
 
 	// Only CheckPending uses these fields.
-	isWalking         bool                  // all extents that this peer should hold are being checked
-	walkBlocksCommits bool                  // that walk stands for skipped entries
-	walkPos           meta.ExtentScanCursor // position of that walk
+	scanning          bool                  // all extents that this peer should hold are being checked
+	scanBlocksCommits bool                  // that walk stands for skipped entries
+	scanPos           meta.ExtentScanCursor // position of that walk
 
 	mu               sync.Mutex
 	uncheckedExtents []meta.InodeExtentPair // extents that are not checked yet
@@ -61,19 +61,19 @@ type MissingReplicaDetector struct {
 	// uncheckedExtents overflowed, or entries were skipped: all extents must be checked
 	overflowed bool
 	// A survey was requested, and has not begun; it has not ended.
-	surveyWanted, surveyUnfinished bool
-	keptMissingCopies              bool // because of Wait, the maps name this peer for extents that it lacks
+	surveyRequested, surveyUnfinished bool
+	keptMissingCopies                 bool // because of Wait, the maps name this peer for extents that it lacks
 }
 
 // Applied takes the changes of an entry after its state can be read. It returns quickly.
 func (d *MissingReplicaDetector) Applied(ch *meta.Change) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, k := range ch.Added {
-		if !slices.Contains(k.Extent.Holders(), d.Self) {
+	for _, piece := range ch.Added {
+		if !slices.Contains(piece.Extent.Holders(), d.Self) {
 			continue
 		}
-		d.uncheckedExtents = append(d.uncheckedExtents, k)
+		d.uncheckedExtents = append(d.uncheckedExtents, piece)
 		if uncheckedMax.Full(len(d.uncheckedExtents) - 1) {
 			d.uncheckedExtents = nil
 			d.overflowed = true
@@ -101,7 +101,7 @@ func (d *MissingReplicaDetector) Reset() {
 func (d *MissingReplicaDetector) RequestSurvey() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.surveyWanted = true
+	d.surveyRequested = true
 	d.surveyUnfinished = true
 }
 
@@ -128,7 +128,7 @@ func (d *MissingReplicaDetector) waitsForDisk() bool {
 // applied before the call have been checked. Two calls must not overlap.
 func (d *MissingReplicaDetector) CheckPending(ctx context.Context) (lost int, done bool, err error) {
 	list := d.takePending()
-	if len(list) == 0 && !d.isWalking {
+	if len(list) == 0 && !d.scanning {
 		d.endSurvey()
 		return 0, true, nil
 	}
@@ -139,37 +139,37 @@ func (d *MissingReplicaDetector) CheckPending(ctx context.Context) (lost int, do
 		return 0, false, err
 	}
 
-	if lost, err = d.withdrawMissing(ctx, missing); err == nil && lost == 0 && !d.isWalking {
+	if lost, err = d.withdrawMissing(ctx, missing); err == nil && lost == 0 && !d.scanning {
 		d.endSurvey()
 	}
-	if d.isWalking { // a survey may withdraw copies for half an hour, and new commits do not wait for that
-		return lost, err == nil && !d.walkBlocksCommits && (lost == 0 || !listHasMissing), err
+	if d.scanning { // a survey may withdraw copies for half an hour, and new commits do not wait for that
+		return lost, err == nil && !d.scanBlocksCommits && (lost == 0 || !listHasMissing), err
 	}
 	return lost, err == nil && lost == 0, err
 }
 
 // takePending returns the waiting extents, and begins a walk if one is due.
 func (d *MissingReplicaDetector) takePending() (list []meta.InodeExtentPair) {
-	waits := d.waitsForDisk()
+	awaitingDisk := d.waitsForDisk()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
 	// The wait for the disk is over, so a new survey must deal with the extents that were spared.
-	if d.keptMissingCopies && !waits {
+	if d.keptMissingCopies && !awaitingDisk {
 		d.keptMissingCopies = false
-		d.surveyWanted = true
+		d.surveyRequested = true
 		d.surveyUnfinished = true
 	}
 
 	if d.overflowed {
 		d.recheckExtents = nil // the walk finds them
 	}
-	if d.overflowed || d.surveyWanted {
-		d.walkBlocksCommits = d.overflowed || (d.isWalking && d.walkBlocksCommits)
+	if d.overflowed || d.surveyRequested {
+		d.scanBlocksCommits = d.overflowed || (d.scanning && d.scanBlocksCommits)
 		d.overflowed = false
-		d.surveyWanted = false
-		d.isWalking = true
-		d.walkPos = meta.ExtentScanCursor{}
+		d.surveyRequested = false
+		d.scanning = true
+		d.scanPos = meta.ExtentScanCursor{}
 	}
 
 	list = append(d.recheckExtents, d.uncheckedExtents...)
@@ -181,7 +181,7 @@ func (d *MissingReplicaDetector) takePending() (list []meta.InodeExtentPair) {
 func (d *MissingReplicaDetector) endSurvey() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.surveyUnfinished = d.surveyUnfinished && (d.surveyWanted || d.overflowed)
+	d.surveyUnfinished = d.surveyUnfinished && (d.surveyRequested || d.overflowed)
 }
 
 // findMissing returns the pieces that the maps place on this peer and that its store lacks. It checks the given
@@ -195,14 +195,14 @@ func (d *MissingReplicaDetector) findMissing(ctx context.Context, list []meta.In
 	}
 	defer v.Close()
 
-	var walkExtents []meta.InodeExtentPair
-	next := d.walkPos
-	walkDone := true
-	if d.isWalking {
-		if walkExtents, next, walkDone, err = v.Replicas(d.Self, d.walkPos, surveyStep.Max()); err != nil {
+	var scanned []meta.InodeExtentPair
+	next := d.scanPos
+	scanDone := true
+	if d.scanning {
+		if scanned, next, scanDone, err = v.Replicas(d.Self, d.scanPos, surveyStep.Max()); err != nil {
 			return nil, false, err
 		}
-		surveyStep.Full(len(walkExtents))
+		surveyStep.Full(len(scanned))
 	}
 
 	type piece struct {
@@ -211,7 +211,7 @@ func (d *MissingReplicaDetector) findMissing(ctx context.Context, list []meta.In
 		id  blockstore.ID
 	}
 	seen := map[piece]bool{} // the list and the walk may overlap
-	for i, entry := range slices.Concat(list, walkExtents) {
+	for i, entry := range slices.Concat(list, scanned) {
 		id := entry.Extent.Span.Extent
 		live, err := d.Live(ctx, id)
 		if err != nil {
@@ -221,9 +221,9 @@ func (d *MissingReplicaDetector) findMissing(ctx context.Context, list []meta.In
 			continue
 		}
 
-		if waits, err := v.AwaitsPeer(id, d.Self); err != nil {
+		if inLog, err := v.AwaitsPeer(id, d.Self); err != nil {
 			return nil, false, err
-		} else if waits && (d.StoreRefuses == nil || !d.StoreRefuses() || len(entry.Extent.Holders()) == 1) {
+		} else if inLog && (d.StoreRefuses == nil || !d.StoreRefuses() || len(entry.Extent.Holders()) == 1) {
 			d.queueRecheck(entry) // the RaftLogExtentFlusher will put it
 			continue
 		}
@@ -245,8 +245,8 @@ func (d *MissingReplicaDetector) findMissing(ctx context.Context, list []meta.In
 		}
 	}
 
-	d.walkPos = next
-	d.isWalking = !walkDone
+	d.scanPos = next
+	d.scanning = !scanDone
 	return missing, listHasMissing, nil
 }
 

@@ -22,10 +22,10 @@ import (
 // Copies for far peers. Bytes that have reached one must stay there. So work that replaces extents by new ones sends
 // these too, before its commit (FarHolders, CopyFar). All such work shares the peer's rate with the late copies.
 
-var errNeedsFarCopy = fault.New("raise", fault.Busy, "it must be sent to a far peer again")
+var errNeedsOffsiteCopy = fault.New("raise", fault.Busy, "it must be sent to a far peer again")
 
 // farCopyThrottle limits the copies for one far peer.
-type farCopyThrottle struct {
+type offsiteThrottle struct {
 	rate job.RateLimiter
 	// The bytes on their way are limited too, so that no queue grows if the link is slower than the rate.
 	inFlightBytesMax int64
@@ -33,20 +33,20 @@ type farCopyThrottle struct {
 }
 
 // farCopyThrottlesByPeer has the throttle of each far peer. The zero value is ready, and safe for concurrent use.
-type farCopyThrottlesByPeer struct {
+type offsiteThrottles struct {
 	mu     sync.Mutex
-	byPeer map[cluster.PeerID]*farCopyThrottle
+	byPeer map[cluster.PeerID]*offsiteThrottle
 }
 
-func (f *farCopyThrottlesByPeer) throttleFor(p *cluster.Peer) *farCopyThrottle {
+func (f *offsiteThrottles) throttleFor(p *cluster.Peer) *offsiteThrottle {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.byPeer == nil {
-		f.byPeer = map[cluster.PeerID]*farCopyThrottle{}
+		f.byPeer = map[cluster.PeerID]*offsiteThrottle{}
 	}
 	if l := f.byPeer[p.ID]; l == nil || l.rate.Limit != p.CopyLater {
 		window := p.CopyLater / 4
-		f.byPeer[p.ID] = &farCopyThrottle{
+		f.byPeer[p.ID] = &offsiteThrottle{
 			rate:             job.RateLimiter{Limit: p.CopyLater},
 			inFlightBytesMax: window,
 			inFlightBytes:    semaphore.NewWeighted(window),
@@ -56,14 +56,14 @@ func (f *farCopyThrottlesByPeer) throttleFor(p *cluster.Peer) *farCopyThrottle {
 }
 
 // sendToFar copies a whole extent to a far peer, at its rate.
-func (rp *Repairer) sendToFar(ctx context.Context, request pool.CopyRequest, to cluster.PeerID) error {
+func (rp *Repairer) sendOffsite(ctx context.Context, request pool.CopyRequest, to cluster.PeerID) error {
 	members := rp.opts.Members()
 	p := members.Find(to)
 	if !placement.CanTake(p, request.Span.Count) {
-		return awayOrFullError(to)
+		return offlineOrFullError(to)
 	}
 
-	throttle := rp.farThrottles.throttleFor(p)
+	throttle := rp.offsiteThrottles.throttleFor(p)
 	weight := min(request.Span.Bytes(), throttle.inFlightBytesMax)
 	if err := throttle.inFlightBytes.Acquire(ctx, weight); err != nil {
 		return err
@@ -75,15 +75,15 @@ func (rp *Repairer) sendToFar(ctx context.Context, request pool.CopyRequest, to 
 	return rp.opts.Pool.Copy(ctx, request.Span, request.Note, request.From, to)
 }
 
-func awayOrFullError(id cluster.PeerID) error {
+func offlineOrFullError(id cluster.PeerID) error {
 	return fault.New("far copy", fault.Unreachable, "%s is away or full", id.Short())
 }
 
 // checkFarRoom returns an error unless each of the far peers has room for blocks now.
-func (rp *Repairer) checkFarRoom(far []cluster.PeerID, blocks uint32) error {
-	for _, id := range far {
+func (rp *Repairer) checkOffsiteSpace(offsite []cluster.PeerID, blocks uint32) error {
+	for _, id := range offsite {
 		if members := rp.opts.Members(); !placement.CanTake(members.Find(id), blocks) {
-			return awayOrFullError(id)
+			return offlineOrFullError(id)
 		}
 	}
 	return nil
@@ -95,16 +95,16 @@ func (rp *Repairer) OffsiteHolders(layout placement.Layout, old extent.Map) ([]c
 	for _, e := range old {
 		holders = append(append(holders, e.Location.Peers...), e.Location.Far...)
 	}
-	far := placement.RedundancyCheckerFor(rp.opts.Members()).FarAmong(layout.Goal(), holders)
-	return far, rp.checkFarRoom(far, uint32(old.Bytes()/blockstore.Size))
+	offsite := placement.RedundancyCheckerFor(rp.opts.Members()).FarAmong(layout.Goal(), holders)
+	return offsite, rp.checkOffsiteSpace(offsite, uint32(old.Bytes()/blockstore.Size))
 }
 
 // CopyFar copies new extents to far peers, syncs them there, and adds these peers to their locations. If it fails, it
 // deletes the extents on all peers.
 func (rp *Repairer) CopyOffsite(
-	ctx context.Context, pieces []pool.WrittenExtent, owner blockstore.ExtentOwner, far []cluster.PeerID,
+	ctx context.Context, pieces []pool.WrittenExtent, owner blockstore.ExtentOwner, offsite []cluster.PeerID,
 ) error {
-	if len(far) == 0 {
+	if len(offsite) == 0 {
 		return nil
 	}
 	restartMark := rp.opts.Pool.RestartMark()
@@ -113,42 +113,42 @@ func (rp *Repairer) CopyOffsite(
 		piece := &pieces[i]
 		request := pool.CopyRequest{Span: piece.Span, Note: owner, From: piece.Location}
 		request.Note.Off += piece.Off
-		for _, id := range Without(far, piece.Location.Peers) {
-			errs[i] = errors.Join(errs[i], rp.sendToFar(ctx, request, id))
+		for _, id := range Without(offsite, piece.Location.Peers) {
+			errs[i] = errors.Join(errs[i], rp.sendOffsite(ctx, request, id))
 			piece.Location.Peers = append(slices.Clip(piece.Location.Peers), id)
 		}
 	})
 
-	err := errors.Join(append(errs, rp.syncFar(ctx, far, restartMark))...)
+	err := errors.Join(append(errs, rp.syncOffsite(ctx, offsite, restartMark))...)
 	if err != nil {
-		for _, x := range pieces {
-			rp.opts.Pool.DeleteLater(x.Span, x.Location.Peers...)
+		for _, piece := range pieces {
+			rp.opts.Pool.DeleteLater(piece.Span, piece.Location.Peers...)
 		}
 	}
 	return err
 }
 
 // copyLate is copyReplicas for the replica of the far peer p.farTarget.
-func (rp *Repairer) copyLate(
+func (rp *Repairer) copyOffsiteReplica(
 	ctx context.Context, p *CopyPlan, owner blockstore.ExtentOwner, file meta.Inode, shared []meta.PeerBlocks,
 ) error {
 	e := p.Extent
-	switch i := slices.Index(PeersOf(shared), p.farTarget); {
+	switch i := slices.Index(PeersOf(shared), p.offsiteTarget); {
 	case i >= 0 && len(blocksOf(e).Minus(shared[i].Blocks)) == 0: // it has them for another file
 	case i >= 0 || !p.CoversExtent(shared):
 		return rp.rewritePiece(ctx, p, owner, file)
-	case slices.Contains(p.PendingDeleters, p.farTarget):
-		return fault.New("far copy", fault.Busy, "%s must first delete an earlier copy", p.farTarget.Short())
+	case slices.Contains(p.PendingDeleters, p.offsiteTarget):
+		return fault.New("far copy", fault.Busy, "%s must first delete an earlier copy", p.offsiteTarget.Short())
 	default:
-		err := rp.sendToFar(ctx, pool.CopyRequest{Span: e.Span, Note: owner, From: e.Location}, p.farTarget)
+		err := rp.sendOffsite(ctx, pool.CopyRequest{Span: e.Span, Note: owner, From: e.Location}, p.offsiteTarget)
 		if errors.Is(err, fault.Exist) { // see copyReplicas
 			return rp.rewritePiece(ctx, p, owner, file)
 		} else if err != nil {
 			return err
 		}
 	}
-	p.NewHolders = []cluster.PeerID{p.farTarget}
-	rp.addNewHolders(p)
+	p.NewHolders = []cluster.PeerID{p.offsiteTarget}
+	rp.addHoldersToRecord(p)
 	return nil
 }
 
@@ -166,22 +166,23 @@ func (rp *Repairer) OffsiteStripeHolders(
 
 // SendStripe copies the data shards of a stripe to far peers, and syncs them there.
 func (rp *Repairer) CopyStripeOffsite(
-	ctx context.Context, s *meta.Stripe, owner blockstore.ExtentOwner, far ...cluster.PeerID,
+	ctx context.Context, s *meta.Stripe, owner blockstore.ExtentOwner, offsite ...cluster.PeerID,
 ) error {
 	restartMark := rp.opts.Pool.RestartMark()
-	for _, id := range far {
+	for _, id := range offsite {
 		for i := range int(s.Data) {
 			e := s.Shard(i)
-			if err := rp.sendToFar(ctx, pool.CopyRequest{Span: e.Span, Note: owner, From: e.Location}, id); err != nil {
+			request := pool.CopyRequest{Span: e.Span, Note: owner, From: e.Location}
+			if err := rp.sendOffsite(ctx, request, id); err != nil {
 				return err
 			}
 		}
 	}
-	return rp.syncFar(ctx, far, restartMark)
+	return rp.syncOffsite(ctx, offsite, restartMark)
 }
 
-func (rp *Repairer) syncFar(ctx context.Context, far []cluster.PeerID, restartMark uint64) error {
-	for id, synced := range rp.Sync(ctx, []CopyPlan{{NewHolders: far}}, restartMark) {
+func (rp *Repairer) syncOffsite(ctx context.Context, offsite []cluster.PeerID, restartMark uint64) error {
+	for id, synced := range rp.Sync(ctx, []CopyPlan{{NewHolders: offsite}}, restartMark) {
 		if !synced {
 			return fault.New("far copy", fault.Unreachable, "%s could not sync it", id.Short())
 		}

@@ -22,35 +22,35 @@ import (
 )
 
 const (
-	farCopyAgeMin   = 10 * time.Second // younger extents are not sent, because many are overwritten soon
-	farBatchSeconds = 5                // seconds of a peer's rate that are committed together
-	farPassPause    = time.Second      // between two passes for one peer
-	reportedLagMin  = time.Minute      // a shorter wait is not worth an entry in the log
-	stallTimeout    = time.Minute      // a far state of which nothing is copied for this time no longer comes first
+	offsiteAgeMin       = 10 * time.Second // younger extents are not sent, because many are overwritten soon
+	offsiteBatchSeconds = 5                // seconds of a peer's rate that are committed together
+	offsitePassPause    = time.Second      // between two passes for one peer
+	reportedLagMin      = time.Minute      // a shorter wait is not worth an entry in the log
+	stallTimeout        = time.Minute      // a far state of which nothing is copied for this time no longer comes first
 )
 
 // FarBacklogs is the leader's memory of the data that waits for each far peer. The zero value is ready, and safe for
 // concurrent use.
 type OffsiteBacklogs struct {
 	mu     sync.Mutex
-	byPeer map[cluster.PeerID]*farBacklog
+	byPeer map[cluster.PeerID]*offsiteBacklog
 
 	changedShadows job.DirtySet[meta.ExtentScanCursor] // records that farOnlyJob has yet to judge
 }
 
 var _ state.Subscriber = (*OffsiteBacklogs)(nil)
 
-type farBacklog struct {
+type offsiteBacklog struct {
 	changedRecords job.DirtySet[meta.ExtentScanCursor] // that may lack the peer
 	caughtUpAt     atomic.Int64                        // when the last pass began that could copy all it found
 	// members at the last pass; their number decides about data with zones=1
-	nearMemberCount int
-	pass            *farPeerCatchUpPass // in progress, or nil
-	lastStepEnd     time.Time           // of the last step
+	onsiteMembers   int
+	pass            *catchUpPass // in progress, or nil
+	lastStepEnd     time.Time    // of the last step
 	versionExcluder trash.FarCopyVersionExcluder
 
 	// The bytes of a far state come first, so that it arrives however much is written meanwhile.
-	awaitedSnapshot  uint64        // number of the state that the peer has yet to get, or 0
+	pendingSnapshot  uint64        // number of the state that the peer has yet to get, or 0
 	lastProgress     time.Time     // when some of its bytes were last copied
 	lastArrivalCheck time.Time     // when its arrival was last checked
 	stalledSnapshot  atomic.Uint64 // its number, if the peer is present but gets no further
@@ -91,26 +91,26 @@ func (f *OffsiteBacklogs) Reset(uint64) {
 }
 
 // keepOnly forgets all peers but the given ones.
-func (f *OffsiteBacklogs) keepOnly(far []cluster.PeerID) {
+func (f *OffsiteBacklogs) keepOnly(offsite []cluster.PeerID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	maps.DeleteFunc(f.byPeer, func(id cluster.PeerID, _ *farBacklog) bool { return !slices.Contains(far, id) })
+	maps.DeleteFunc(f.byPeer, func(id cluster.PeerID, _ *offsiteBacklog) bool { return !slices.Contains(offsite, id) })
 }
 
-func (f *OffsiteBacklogs) forPeer(id cluster.PeerID) *farBacklog {
+func (f *OffsiteBacklogs) forPeer(id cluster.PeerID) *offsiteBacklog {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.byPeer == nil {
-		f.byPeer = map[cluster.PeerID]*farBacklog{}
+		f.byPeer = map[cluster.PeerID]*offsiteBacklog{}
 	}
 	if f.byPeer[id] == nil {
-		f.byPeer[id] = &farBacklog{}
+		f.byPeer[id] = &offsiteBacklog{}
 	}
 	return f.byPeer[id]
 }
 
 // farCopiesJob gives far peers their replicas. No other job waits for it.
-func (j *Jobs) farCopiesJob() job.Job {
+func (j *Jobs) offsiteCopiesJob() job.Job {
 	return job.Job{
 		Name:     "late copies",
 		Failure:  "a far peer does not get all its copies",
@@ -118,13 +118,13 @@ func (j *Jobs) farCopiesJob() job.Job {
 		Pause:    2 * time.Second,
 		PauseMax: time.Minute,
 		Begin:    func() { j.Offsite.keepOnly(nil) },
-		Step:     j.copyToFarPeers,
+		Step:     j.copyToOffsitePeers,
 	}
 }
 
-func (j *Jobs) copyToFarPeers(ctx context.Context) (job.StepResult, error) {
+func (j *Jobs) copyToOffsitePeers(ctx context.Context) (job.StepResult, error) {
 	for {
-		switch more, err := j.sendFarBatches(ctx); {
+		switch more, err := j.sendOffsiteBatches(ctx); {
 		case more:
 		case err != nil:
 			return job.Retry, err
@@ -154,29 +154,29 @@ func (j *Jobs) dropLostVersions(ctx context.Context) error {
 }
 
 // sendFarBatches sends one batch to each far peer, so that the first terabyte for a new one holds no other up.
-func (j *Jobs) sendFarBatches(ctx context.Context) (more bool, err error) {
+func (j *Jobs) sendOffsiteBatches(ctx context.Context) (more bool, err error) {
 	members := j.hooks.Roster()
-	far := placement.RedundancyCheckerFor(members).FarMembers()
-	nearMemberCount := 0
+	offsite := placement.RedundancyCheckerFor(members).FarMembers()
+	onsiteMembers := 0
 	for _, p := range members.Peers {
 		if p.Awaited() && p.CopyLater == 0 {
-			nearMemberCount++
+			onsiteMembers++
 		}
 	}
 
-	j.Offsite.keepOnly(far)
-	for _, id := range far {
+	j.Offsite.keepOnly(offsite)
+	for _, id := range offsite {
 		backlog := j.Offsite.forPeer(id)
 
 		// The number of members decides which data needs a far copy, so all records are checked again.
-		if backlog.nearMemberCount != nearMemberCount {
-			backlog.nearMemberCount = nearMemberCount
+		if backlog.onsiteMembers != onsiteMembers {
+			backlog.onsiteMembers = onsiteMembers
 			backlog.changedRecords.MarkAll()
 			backlog.versionExcluder = trash.FarCopyVersionExcluder{}
 		}
 
 		err = cmp.Or(err, backlog.versionExcluder.Mark(ctx, j.repairer.opts.View, j.repairer.opts.Propose))
-		if backlog.pass != nil || time.Since(backlog.lastStepEnd) >= farPassPause {
+		if backlog.pass != nil || time.Since(backlog.lastStepEnd) >= offsitePassPause {
 			continues, stepErr := j.stepPeer(ctx, backlog, members.Find(id))
 			more = more || continues
 			err = cmp.Or(err, stepErr)
@@ -187,38 +187,38 @@ func (j *Jobs) sendFarBatches(ctx context.Context) (more bool, err error) {
 }
 
 // stepPeer takes one step for a far peer, and reports whether its pass goes on.
-func (j *Jobs) stepPeer(ctx context.Context, backlog *farBacklog, to *cluster.Peer) (more bool, err error) {
-	awaitedSnapshot, err := j.repairer.awaitedFarState(to.ID)
-	if awaitedSnapshot != backlog.awaitedSnapshot || !to.Available() {
-		backlog.awaitedSnapshot = awaitedSnapshot
+func (j *Jobs) stepPeer(ctx context.Context, backlog *offsiteBacklog, to *cluster.Peer) (more bool, err error) {
+	pendingSnapshot, err := j.repairer.pendingOffsiteSnapshot(to.ID)
+	if pendingSnapshot != backlog.pendingSnapshot || !to.Available() {
+		backlog.pendingSnapshot = pendingSnapshot
 		backlog.noteProgress()
 	}
 	if err != nil || !to.Available() {
 		return false, err
 	}
 
-	if j.repairer.checkFarRoom([]cluster.PeerID{to.ID}, 1) == nil {
+	if j.repairer.checkOffsiteSpace([]cluster.PeerID{to.ID}, 1) == nil {
 		err = backlog.advance(ctx, j, to)
 		if backlog.pass != nil {
 			return true, err
 		}
 	}
 
-	if backlog.awaitedSnapshot == 0 {
+	if backlog.pendingSnapshot == 0 {
 		return false, err
 	}
 	if time.Since(backlog.lastProgress) >= stallTimeout {
-		backlog.stalledSnapshot.Store(backlog.awaitedSnapshot)
+		backlog.stalledSnapshot.Store(backlog.pendingSnapshot)
 	}
 	// A check may walk over all maps. So the checks become rarer while nothing moves.
 	if time.Since(backlog.lastArrivalCheck) >= min(time.Since(backlog.lastProgress)/4, stallTimeout) {
-		err = cmp.Or(j.recordFarStateArrival(ctx, to.ID), err)
+		err = cmp.Or(j.recordSnapshotArrival(ctx, to.ID), err)
 		backlog.lastArrivalCheck = time.Now()
 	}
 	return false, err
 }
 
-func (b *farBacklog) noteProgress() {
+func (b *offsiteBacklog) noteProgress() {
 	b.lastProgress = time.Now()
 	b.stalledSnapshot.Store(0)
 }
@@ -228,11 +228,11 @@ func compareCursors(x, y meta.ExtentScanCursor) int {
 }
 
 // advance takes one step of the pass, which it begins if there is none.
-func (b *farBacklog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) error {
+func (b *offsiteBacklog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) error {
 	if b.pass == nil {
-		b.pass = &farPeerCatchUpPass{
+		b.pass = &catchUpPass{
 			Repairer:         j.repairer,
-			farBacklog:       b,
+			offsiteBacklog:   b,
 			changedShadowSet: &j.Offsite.changedShadows,
 			began:            time.Now(),
 		}
@@ -240,7 +240,7 @@ func (b *farBacklog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) err
 	}
 
 	pass := b.pass
-	pass.farPeer = to
+	pass.peer = to
 
 	// The pass has taken the changed records, so after an error the next one must check all.
 	if err := cmp.Or(pass.step(ctx), ctx.Err()); err != nil {
@@ -260,11 +260,11 @@ func (b *farBacklog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) err
 }
 
 // farPeerCatchUpPass copies the data that waits for one far peer.
-type farPeerCatchUpPass struct {
+type catchUpPass struct {
 	*Repairer
-	*farBacklog      // its records are those for the next pass
+	*offsiteBacklog  // its records are those for the next pass
 	changedShadowSet *job.DirtySet[meta.ExtentScanCursor]
-	farPeer          *cluster.Peer
+	peer             *cluster.Peer
 	began            time.Time
 	firstErr         error // of the first extent that could not be copied
 	hasDeferred      bool  // some extents were left for after the far state
@@ -272,43 +272,43 @@ type farPeerCatchUpPass struct {
 	scanAll        bool // all records after pos are still to be checked
 	pos            meta.ExtentScanCursor
 	cursorsToCheck []meta.ExtentScanCursor // further records to check
-	waitingRecords []meta.UnderReplicated  // records that wait for their batch
+	pendingRecords []meta.UnderReplicated  // records that wait for their batch
 }
 
-func (f *farPeerCatchUpPass) isDone() bool {
-	return !f.scanAll && len(f.cursorsToCheck)+len(f.waitingRecords) == 0
+func (f *catchUpPass) isDone() bool {
+	return !f.scanAll && len(f.cursorsToCheck)+len(f.pendingRecords) == 0
 }
 
 // step copies one batch. It leaves young extents for a later pass, and those that are newer than the far state.
-func (f *farPeerCatchUpPass) step(ctx context.Context) error {
+func (f *catchUpPass) step(ctx context.Context) error {
 	var batch []meta.ExtentScanCursor
-	for len(f.waitingRecords) == 0 {
+	for len(f.pendingRecords) == 0 {
 		if f.isDone() {
 			return nil
 		}
-		if err := cmp.Or(f.findWaiting(), ctx.Err()); err != nil {
+		if err := cmp.Or(f.findPending(), ctx.Err()); err != nil {
 			return err
 		}
 	}
 
-	for bytes := int64(0); len(f.waitingRecords) > 0 && len(batch) < BatchExtents &&
-		bytes/farBatchSeconds < f.farPeer.CopyLater; {
-		if s := f.waitingRecords[0]; s.Born >= f.awaitedSnapshot && f.awaitedSnapshot != f.stalledSnapshot.Load() {
+	for bytes := int64(0); len(f.pendingRecords) > 0 && len(batch) < BatchExtents &&
+		bytes/offsiteBatchSeconds < f.peer.CopyLater; {
+		if s := f.pendingRecords[0]; s.Born >= f.pendingSnapshot && f.pendingSnapshot != f.stalledSnapshot.Load() {
 			f.hasDeferred = true
 			f.changedRecords.Add(cursorOf(s))
-		} else if time.Since(pool.WriteTimeOf(s.Extent.Span.Extent)).Abs() < farCopyAgeMin {
+		} else if time.Since(pool.WriteTimeOf(s.Extent.Span.Extent)).Abs() < offsiteAgeMin {
 			f.changedRecords.Add(cursorOf(s))
 		} else {
 			batch = append(batch, cursorOf(s))
 			bytes += s.Extent.Span.Bytes()
 		}
-		f.waitingRecords = f.waitingRecords[1:]
+		f.pendingRecords = f.pendingRecords[1:]
 	}
 	return f.copyBatch(ctx, batch)
 }
 
 // findWaiting checks the next records, and sets f.found.
-func (f *farPeerCatchUpPass) findWaiting() error {
+func (f *catchUpPass) findPending() error {
 	v, err := f.opts.View()
 	if err != nil {
 		return err
@@ -316,15 +316,15 @@ func (f *farPeerCatchUpPass) findWaiting() error {
 	defer v.Close()
 	if !f.scanAll {
 		n := min(len(f.cursorsToCheck), BatchExtents)
-		f.waitingRecords, err = f.waitingAt(v, f.cursorsToCheck[:n])
+		f.pendingRecords, err = f.pendingAt(v, f.cursorsToCheck[:n])
 		f.cursorsToCheck = f.cursorsToCheck[n:]
 		return err
 	}
 
 	sum, err := v.Safety()
-	done := sum.Late[f.farPeer.ID].Extents == 0
+	done := sum.Late[f.peer.ID].Extents == 0
 	if err == nil && !done {
-		f.waitingRecords, f.pos, done, err = v.WaitingForFar(f.farPeer.ID, f.pos, WalkStep)
+		f.pendingRecords, f.pos, done, err = v.WaitingForFar(f.peer.ID, f.pos, WalkStep)
 	}
 	f.scanAll = !done
 	return err
@@ -335,32 +335,32 @@ func cursorOf(s meta.UnderReplicated) meta.ExtentScanCursor {
 }
 
 // waitingAt returns the records at the given places that wait.
-func (f *farPeerCatchUpPass) waitingAt(
+func (f *catchUpPass) pendingAt(
 	v *meta.StateView, cursors []meta.ExtentScanCursor,
-) (waiting []meta.UnderReplicated, err error) {
+) (pending []meta.UnderReplicated, err error) {
 	for _, at := range cursors {
-		found, next, _, err := v.WaitingForFar(f.farPeer.ID, meta.ExtentScanCursor{Ino: at.Ino, End: at.End - 1}, 1)
+		found, next, _, err := v.WaitingForFar(f.peer.ID, meta.ExtentScanCursor{Ino: at.Ino, End: at.End - 1}, 1)
 		if err != nil {
 			return nil, err
 		}
 		if next == at {
-			waiting = append(waiting, found...)
+			pending = append(pending, found...)
 		}
 	}
-	return waiting, nil
+	return pending, nil
 }
 
 // copyBatch reads the records again, because the batches before may have taken hours.
-func (f *farPeerCatchUpPass) copyBatch(ctx context.Context, batch []meta.ExtentScanCursor) error {
+func (f *catchUpPass) copyBatch(ctx context.Context, batch []meta.ExtentScanCursor) error {
 	v, err := f.opts.View()
 	if err != nil {
 		return err
 	}
 
 	var plans []CopyPlan
-	waiting, err := f.waitingAt(v, batch)
-	if len(waiting) > 0 {
-		plans, err = f.plansFor(v, waiting)
+	pending, err := f.pendingAt(v, batch)
+	if len(pending) > 0 {
+		plans, err = f.plansFor(v, pending)
 	}
 	v.Close()
 	if err != nil {
@@ -368,7 +368,7 @@ func (f *farPeerCatchUpPass) copyBatch(ctx context.Context, batch []meta.ExtentS
 	}
 
 	for i := range plans {
-		plans[i].farTarget = f.farPeer.ID
+		plans[i].offsiteTarget = f.peer.ID
 	}
 	striped := func(p CopyPlan) bool { return p.Extent.Location.IsStriped() }
 	inStripes := slices.DeleteFunc(slices.Clone(plans), func(p CopyPlan) bool { return !striped(p) })
@@ -377,7 +377,7 @@ func (f *farPeerCatchUpPass) copyBatch(ctx context.Context, batch []meta.ExtentS
 	f.copyStripes(ctx, inStripes)
 
 	for _, p := range append(plans, inStripes...) {
-		if p.Born < f.awaitedSnapshot && (p.Err == nil || errors.Is(p.Err, fault.Conflict)) {
+		if p.Born < f.pendingSnapshot && (p.Err == nil || errors.Is(p.Err, fault.Conflict)) {
 			f.noteProgress()
 		}
 		if p.Err != nil {
@@ -391,12 +391,12 @@ func (f *farPeerCatchUpPass) copyBatch(ctx context.Context, batch []meta.ExtentS
 }
 
 // copyStripes copies the stripes of some pieces, and sets the errors of their plans.
-func (f *farPeerCatchUpPass) copyStripes(ctx context.Context, plans []CopyPlan) {
+func (f *catchUpPass) copyStripes(ctx context.Context, plans []CopyPlan) {
 	errs := map[blockstore.ID]error{}
 	for i := range plans {
 		id := placement.ShardOf(plans[i].Extent.Span.Extent, 0)
 		if _, tried := errs[id]; !tried {
-			errs[id] = f.copyStripe(ctx, id, f.farPeer.ID)
+			errs[id] = f.copyStripe(ctx, id, f.peer.ID)
 		}
 		plans[i].Err = errs[id]
 		if errs[id] == nil {
@@ -406,7 +406,7 @@ func (f *farPeerCatchUpPass) copyStripes(ctx context.Context, plans []CopyPlan) 
 }
 
 // farLagJob records since when data has waited for each far peer, so that all peers and later leaders know it.
-func (j *Jobs) farLagJob() job.Job {
+func (j *Jobs) offsiteLagJob() job.Job {
 	waitingSince := map[cluster.PeerID]int64{} // since when some data has always been waiting
 	step := func(ctx context.Context) (_ job.StepResult, err error) {
 		now := time.Now().UnixNano()

@@ -11,7 +11,7 @@ import (
 
 // farOnlyJob frees the near copies of old bytes that only far states need, and has those of a published state repaired
 // again. It needs no Gate: without the far states these copies would be gone already.
-func (j *Jobs) farOnlyJob() job.Job {
+func (j *Jobs) offsiteOnlyJob() job.Job {
 	return job.Job{
 		Name:     "old bytes of far states",
 		Failure:  "old bytes of far states stay on the near peers",
@@ -20,7 +20,7 @@ func (j *Jobs) farOnlyJob() job.Job {
 		PauseMax: time.Minute,
 		Begin:    j.Offsite.changedShadows.MarkAll,
 		Step: func(ctx context.Context) (job.StepResult, error) {
-			err := j.repairer.keepFarOnly(ctx, &j.Offsite.changedShadows)
+			err := j.repairer.updateOffsiteOnly(ctx, &j.Offsite.changedShadows)
 			if err != nil {
 				j.Offsite.changedShadows.MarkAll()
 			}
@@ -29,10 +29,10 @@ func (j *Jobs) farOnlyJob() job.Job {
 	}
 }
 
-func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.ExtentScanCursor]) error {
+func (rp *Repairer) updateOffsiteOnly(ctx context.Context, changed *job.DirtySet[meta.ExtentScanCursor]) error {
 	positions, scanAll := changed.Take(compareCursors)
 	for chunk := range slices.Chunk(positions, meta.FarOnlyMax) {
-		if err := rp.proposeFarOnly(ctx, func(*meta.StateView) ([]meta.ExtentScanCursor, error) {
+		if err := rp.proposeOffsiteOnly(ctx, func(*meta.StateView) ([]meta.ExtentScanCursor, error) {
 			return chunk, nil
 		}); err != nil {
 			return err
@@ -40,7 +40,7 @@ func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.
 	}
 	for pos := (meta.ExtentScanCursor{}); scanAll; {
 		scanAll = false
-		if err := rp.proposeFarOnly(ctx, func(v *meta.StateView) ([]meta.ExtentScanCursor, error) {
+		if err := rp.proposeOffsiteOnly(ctx, func(v *meta.StateView) ([]meta.ExtentScanCursor, error) {
 			positions, err := v.ShadowRecordCursors(pos)
 			if len(positions) > 0 {
 				pos = positions[len(positions)-1]
@@ -55,7 +55,7 @@ func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.
 }
 
 // proposeFarOnly proposes the op for the records that find returns, unless the drive has never had a far state.
-func (rp *Repairer) proposeFarOnly(
+func (rp *Repairer) proposeOffsiteOnly(
 	ctx context.Context, find func(*meta.StateView) ([]meta.ExtentScanCursor, error),
 ) error {
 	began := time.Now()
@@ -66,8 +66,8 @@ func (rp *Repairer) proposeFarOnly(
 
 	var positions []meta.ExtentScanCursor
 	var op meta.KeepFarOnly
-	f, err := v.FarStates()
-	if err == nil && f.Last != 0 {
+	snapshots, err := v.FarStates()
+	if err == nil && snapshots.Last != 0 {
 		positions, err = find(v)
 	}
 	if err == nil && len(positions) > 0 {

@@ -15,17 +15,17 @@ import (
 )
 
 // farStateInterval is the least time between two far states for which nobody waits.
-const farStateInterval = time.Hour
+const offsiteSnapshotInterval = time.Hour
 
 // farStateJob takes, drops and publishes the far states. The late copies report their arrival.
-func (j *Jobs) farStateJob() job.Job {
+func (j *Jobs) offsiteSnapshotJob() job.Job {
 	return job.Job{
 		Name:     "far states",
 		Failure:  "the state on the far peers is not renewed",
 		Every:    time.Second,
 		Pause:    time.Second,
 		PauseMax: time.Minute,
-		Step:     func(ctx context.Context) (job.StepResult, error) { return stepResult(j.renewFarStates(ctx)) },
+		Step:     func(ctx context.Context) (job.StepResult, error) { return stepResult(j.renewOffsiteSnapshots(ctx)) },
 	}
 }
 
@@ -37,38 +37,39 @@ func stepResult(err error) (job.StepResult, error) {
 	return job.Done, nil
 }
 
-func (j *Jobs) renewFarStates(ctx context.Context) error {
+func (j *Jobs) renewOffsiteSnapshots(ctx context.Context) error {
 	members := j.hooks.Roster()
-	states, offers, err := j.farStates(members)
+	snapshots, toPublish, err := j.offsiteSnapshots(members)
 	if err != nil {
 		return err
 	}
 
-	for i := range offers {
-		if err := j.publishFarState(ctx, &offers[i]); err != nil || i == len(offers)-1 {
+	for i := range toPublish {
+		if err := j.publishOffsiteSnapshot(ctx, &toPublish[i]); err != nil || i == len(toPublish)-1 {
 			return err
 		}
 	}
 
-	if s := obsoleteFarState(states, members); s != nil {
-		return j.advanceFarState(ctx, s, meta.FarObsolete)
+	if s := obsoleteOffsiteSnapshot(snapshots, members); s != nil {
+		return j.advanceOffsiteSnapshot(ctx, s, meta.FarObsolete)
 	}
 
-	if states.Current || (!states.Wanted && time.Since(time.Unix(0, int64(states.Last))).Abs() < farStateInterval) {
+	age := time.Since(time.Unix(0, int64(snapshots.Last))).Abs()
+	if snapshots.Current || (!snapshots.Wanted && age < offsiteSnapshotInterval) {
 		return nil
 	}
-	farPeers := AvailablePeers(members, placement.RedundancyCheckerFor(members).FarMembers())
-	switch s := states.Unfinished(); {
-	case len(farPeers) == 0 || (s == nil && len(states.List) > 1):
+	offsitePeers := AvailablePeers(members, placement.RedundancyCheckerFor(members).FarMembers())
+	switch s := snapshots.Unfinished(); {
+	case len(offsitePeers) == 0 || (s == nil && len(snapshots.List) > 1):
 		return nil
 	case s != nil:
 		// A state that cannot arrive makes way, because the files that hinder it may have been deleted since.
-		progresses := func(id cluster.PeerID) bool { return j.Offsite.forPeer(id).stalledSnapshot.Load() != s.Number }
-		if lacking := slices.DeleteFunc(farPeers, s.IsCompleteOn); len(lacking) == 0 ||
-			slices.ContainsFunc(lacking, progresses) {
+		advancing := func(id cluster.PeerID) bool { return j.Offsite.forPeer(id).stalledSnapshot.Load() != s.Number }
+		if lacking := slices.DeleteFunc(offsitePeers, s.IsCompleteOn); len(lacking) == 0 ||
+			slices.ContainsFunc(lacking, advancing) {
 			return nil
 		}
-		return j.advanceFarState(ctx, s, meta.FarYields)
+		return j.advanceOffsiteSnapshot(ctx, s, meta.FarYields)
 	}
 
 	_, err = j.hooks.WithMountsFlushed(ctx, func() error {
@@ -79,16 +80,16 @@ func (j *Jobs) renewFarStates(ctx context.Context) error {
 }
 
 // farStates returns the states, and those of them that people need now.
-func (j *Jobs) farStates(
+func (j *Jobs) offsiteSnapshots(
 	members cluster.View,
-) (f meta.FarStates, offers []meta.FarState, err error) {
+) (snapshots meta.FarStates, toPublish []meta.FarState, err error) {
 	v, err := j.repairer.opts.View()
 	if err != nil {
-		return f, nil, err
+		return snapshots, nil, err
 	}
 	defer v.Close()
-	if f, err = v.FarStates(); err != nil || len(f.List) == 0 {
-		return f, nil, err
+	if snapshots, err = v.FarStates(); err != nil || len(snapshots.List) == 0 {
+		return snapshots, nil, err
 	}
 
 	var remaining []cluster.PeerID
@@ -97,15 +98,15 @@ func (j *Jobs) farStates(
 			remaining = append(remaining, p.ID)
 		}
 	}
-	offers, err = v.FarOffers(remaining)
-	return f, offers, err
+	toPublish, err = v.FarOffers(remaining)
+	return snapshots, toPublish, err
 }
 
 // obsoleteFarState returns a state that no member with --copy-later needs, or nil.
-func obsoleteFarState(f meta.FarStates, members cluster.View) *meta.FarState {
-	for i := range f.List {
-		s := &f.List[i]
-		newest := f.Newest()
+func obsoleteOffsiteSnapshot(snapshots meta.FarStates, members cluster.View) *meta.FarState {
+	for i := range snapshots.List {
+		s := &snapshots.List[i]
+		newest := snapshots.Newest()
 		if !slices.ContainsFunc(members.Peers, func(p cluster.Peer) bool {
 			keeps := slices.Contains(s.Holders, p.ID) && (s == newest || !newest.IsCompleteOn(p.ID))
 			return p.CopyLater > 0 && p.Awaited() && (keeps || (s == newest && members.Far(p.ID)))
@@ -116,13 +117,13 @@ func obsoleteFarState(f meta.FarStates, members cluster.View) *meta.FarState {
 	return nil
 }
 
-func (j *Jobs) advanceFarState(ctx context.Context, s *meta.FarState, step meta.FarStateStep) error {
+func (j *Jobs) advanceOffsiteSnapshot(ctx context.Context, s *meta.FarState, step meta.FarStateStep) error {
 	_, err := j.repairer.opts.Propose(ctx, meta.AdvanceFarState{Number: s.Number, Step: step})
 	return err
 }
 
-func (j *Jobs) publishFarState(ctx context.Context, s *meta.FarState) error {
-	err := j.advanceFarState(ctx, s, meta.FarPublished)
+func (j *Jobs) publishOffsiteSnapshot(ctx context.Context, s *meta.FarState) error {
+	err := j.advanceOffsiteSnapshot(ctx, s, meta.FarPublished)
 	if err == nil {
 		j.hooks.Event("far state offered",
 			fmt.Sprintf("the newest files may lack bytes; the far copy's earlier state of "+
@@ -132,40 +133,40 @@ func (j *Jobs) publishFarState(ctx context.Context, s *meta.FarState) error {
 }
 
 // awaitedFarState returns the number of the far state that a peer has yet to get, or 0.
-func (rp *Repairer) awaitedFarState(id cluster.PeerID) (uint64, error) {
+func (rp *Repairer) pendingOffsiteSnapshot(id cluster.PeerID) (uint64, error) {
 	v, err := rp.opts.View()
 	if err != nil {
 		return 0, err
 	}
 	defer v.Close()
-	f, err := v.FarStates()
-	if s := f.Newest(); s != nil && !s.IsCompleteOn(id) {
+	snapshots, err := v.FarStates()
+	if s := snapshots.Newest(); s != nil && !s.IsCompleteOn(id) {
 		return s.Number, err
 	}
 	return 0, err
 }
 
 // storedFarState returns the number of the newest far state if a peer has all its bytes, or else 0, as of a log index.
-func (rp *Repairer) storedFarState(id cluster.PeerID) (number, index uint64, err error) {
+func (rp *Repairer) storedOffsiteSnapshot(id cluster.PeerID) (number, index uint64, err error) {
 	v, err := rp.opts.View()
 	if err != nil {
 		return 0, 0, err
 	}
 	defer v.Close()
-	f, err := v.FarStates()
-	if err != nil || f.Newest() == nil {
+	snapshots, err := v.FarStates()
+	if err != nil || snapshots.Newest() == nil {
 		return 0, 0, err
 	}
-	if has, err := v.HasFarState(id, f.Newest()); !has {
+	if complete, err := v.HasFarState(id, snapshots.Newest()); !complete {
 		return 0, 0, err
 	}
-	return f.Newest().Number, v.Index(), nil
+	return snapshots.Newest().Number, v.Index(), nil
 }
 
 // recordFarStateArrival records that a peer has the newest far state, if it has all its bytes, and the log that names
 // them.
-func (j *Jobs) recordFarStateArrival(ctx context.Context, id cluster.PeerID) error {
-	number, index, err := j.repairer.storedFarState(id)
+func (j *Jobs) recordSnapshotArrival(ctx context.Context, id cluster.PeerID) error {
+	number, index, err := j.repairer.storedOffsiteSnapshot(id)
 	if number == 0 {
 		return err
 	}
@@ -174,12 +175,12 @@ func (j *Jobs) recordFarStateArrival(ctx context.Context, id cluster.PeerID) err
 
 	// Each step waits until the peer's log has the one before.
 	for _, step := range []meta.FarStateStep{meta.FarStored, meta.FarCommitted, meta.FarArrived} {
-		has, err := j.hooks.AwaitLogReplicas(ctx, index, includesPeer)
-		if !has || err != nil {
+		replicated, err := j.hooks.AwaitLogReplicas(ctx, index, includesPeer)
+		if !replicated || err != nil {
 			return err
 		}
 		if step == meta.FarArrived { // the log notes a lost copy only from FarStored on
-			if stillStored, _, err := j.repairer.storedFarState(id); stillStored != number {
+			if stillStored, _, err := j.repairer.storedOffsiteSnapshot(id); stillStored != number {
 				return err
 			}
 		}

@@ -35,7 +35,7 @@ func TestFarStateIsIncompleteIfCopyIsWithdrawnMeanwhile(t *testing.T) {
 		}
 
 		jobs := repair.NewJobs(r.Repairer, repair.ClusterHooks{AwaitLogReplicas: awaitLog})
-		if err := repair.RecordFarStateArrival(jobs, ctx, farPeer); err != nil {
+		if err := repair.RecordSnapshotArrival(jobs, ctx, farPeer); err != nil {
 			t.Fatal(err)
 		}
 		if f, err := r.metaView().FarStates(); err != nil || f.Newest().IsCompleteOn(farPeer) != wantComplete {

@@ -39,8 +39,8 @@ func (rp *Repairer) ReapOrphans(
 	sessions = slices.DeleteFunc(slices.Clone(sessions), func(s uint64) bool { return !hasMount(reports, s) })
 	seenIndex := indexSeenByAll(reports, sessions, absent)
 	rp.creations.prune(seenIndex, len(absent) > 0)
-	silentMounts, allReported := silentSessions(reports, sessions, absent, rp.orphansIndex)
-	rp.noteSilentMounts(silentMounts, reports)
+	unreported, allReported := unreportedSessions(reports, sessions, absent, rp.orphansIndex)
+	rp.trackAbsentMounts(unreported, reports)
 
 	v, err := rp.opts.View()
 	if err != nil {
@@ -49,7 +49,7 @@ func (rp *Repairer) ReapOrphans(
 	defer func() { v.Close() }()
 
 	mayBeOpen := func(ino meta.Ino) bool {
-		return slices.ContainsFunc(silentMounts, func(a AbsentSession) bool {
+		return slices.ContainsFunc(unreported, func(a AbsentSession) bool {
 			since, _ := v.NamelessSince(ino) // 0 after an error
 			report, _ := reportOf(reports, a.Session)
 			return !rp.creations.isUnknownTo(a, ino) && (since == 0 || report.Acked <= since)
@@ -67,7 +67,7 @@ func (rp *Repairer) ReapOrphans(
 		for batch := range slices.Chunk(deletable, opInodesMax) {
 			reaps = append(reaps, meta.ReapOrphans{Inos: batch})
 		}
-		if err := rp.proposeForAWhile(ctx, reaps); err != nil {
+		if err := rp.proposeWithinBudget(ctx, reaps); err != nil {
 			return err
 		}
 	}
@@ -105,17 +105,17 @@ func (rp *Repairer) ReapOrphans(
 	for _, ino := range pending {
 		trims = append(trims, meta.TrimTruncated{Ino: ino})
 	}
-	return rp.proposeForAWhile(ctx, trims)
+	return rp.proposeWithinBudget(ctx, trims)
 }
 
 // proposeForAWhile is proposeUntilDone for each op in turn, but begins no proposal after reapSlice. The next pass finds
 // the rest. So a pass reaches reapTimeout only if the log stands still, and not because there is much to free.
-func (rp *Repairer) proposeForAWhile(ctx context.Context, ops []meta.Op) error {
+func (rp *Repairer) proposeWithinBudget(ctx context.Context, ops []meta.Op) error {
 	began := time.Now()
 	for _, op := range ops {
 		for range roundsMax {
 			r, err := rp.opts.Propose(ctx, op)
-			if err != nil || time.Since(began) >= reapSlice {
+			if err != nil || time.Since(began) >= reapBudget {
 				return err
 			}
 			if !r.More {
@@ -127,23 +127,23 @@ func (rp *Repairer) proposeForAWhile(ctx context.Context, ops []meta.Op) error {
 }
 
 // leaseExpiredMount is an absent mount for which orphans may wait.
-type leaseExpiredMount struct {
+type absentMount struct {
 	AbsentSession
 	ackedIndex uint64
 }
 
 // noteSilentMounts notes the mounts for which orphans wait. These orphans may be many, and are not read again until the
 // mounts change. Without such mounts each pass reads all orphans.
-func (rp *Repairer) noteSilentMounts(absent []AbsentSession, reports []PeerSyncWatermarks) {
-	var silent []leaseExpiredMount
+func (rp *Repairer) trackAbsentMounts(absent []AbsentSession, reports []PeerSyncWatermarks) {
+	var mounts []absentMount
 	for _, a := range absent {
 		report, _ := reportOf(reports, a.Session)
-		silent = append(silent, leaseExpiredMount{a, report.Acked})
+		mounts = append(mounts, absentMount{a, report.Acked})
 	}
-	if len(silent) == 0 || !slices.Equal(silent, rp.silentMounts) {
+	if len(mounts) == 0 || !slices.Equal(mounts, rp.absentMounts) {
 		rp.uncheckedOrphans.MarkAll()
 	}
-	rp.silentMounts = silent
+	rp.absentMounts = mounts
 }
 
 // nextOrphans returns the next orphans to check, without those to skip. They are among the listed inodes, unless it
@@ -152,9 +152,9 @@ func (rp *Repairer) nextOrphans(
 	v *meta.StateView, listed []meta.Ino, all bool, skip func(meta.Ino) bool,
 ) (list []meta.Ino, err error) {
 	if all {
-		list, err = rp.followingOrphans(v)
+		list, err = rp.scanOrphans(v)
 	} else {
-		list, err = listedOrphans(v, listed)
+		list, err = filterOrphans(v, listed)
 	}
 	if err != nil {
 		return nil, err
@@ -175,7 +175,7 @@ func (rp *Repairer) nextOrphans(
 }
 
 // followingOrphans continues after the last orphan and then starts again, so that open orphans do not block the others.
-func (rp *Repairer) followingOrphans(v *meta.StateView) ([]meta.Ino, error) {
+func (rp *Repairer) scanOrphans(v *meta.StateView) ([]meta.Ino, error) {
 	list, err := v.Orphans(rp.lastOrphan, orphansMax.Max())
 	rp.lastOrphan = 0
 	if err == nil && orphansMax.Full(len(list)) {
@@ -185,11 +185,11 @@ func (rp *Repairer) followingOrphans(v *meta.StateView) ([]meta.Ino, error) {
 }
 
 // listedOrphans returns those of the inodes that are orphans.
-func listedOrphans(v *meta.StateView, inos []meta.Ino) (list []meta.Ino, err error) {
+func filterOrphans(v *meta.StateView, inos []meta.Ino) (list []meta.Ino, err error) {
 	for _, ino := range inos {
-		if is, err := v.IsOrphan(ino); err != nil {
+		if isOrphan, err := v.IsOrphan(ino); err != nil {
 			return nil, err
-		} else if is {
+		} else if isOrphan {
 			list = append(list, ino)
 		}
 	}
@@ -198,7 +198,7 @@ func listedOrphans(v *meta.StateView, inos []meta.Ino) (list []meta.Ino, err err
 
 // reportOf returns the report of a session, or the zero report.
 func reportOf(reports []PeerSyncWatermarks, session uint64) (report PeerSyncWatermarks, ok bool) {
-	if i := slices.IndexFunc(reports, func(w PeerSyncWatermarks) bool { return w.Session == session }); i >= 0 {
+	if i := slices.IndexFunc(reports, func(r PeerSyncWatermarks) bool { return r.Session == session }); i >= 0 {
 		return reports[i], true
 	}
 	return report, false
@@ -206,38 +206,38 @@ func reportOf(reports []PeerSyncWatermarks, session uint64) (report PeerSyncWate
 
 // hasMount reports whether a session may have a mount.
 func hasMount(reports []PeerSyncWatermarks, session uint64) bool {
-	w, _ := reportOf(reports, session)
-	return !w.NoMount
+	report, _ := reportOf(reports, session)
+	return !report.NoMount
 }
 
 // silentSessions returns the absent sessions that have not reported after index, and whether all other sessions have.
-func silentSessions(
+func unreportedSessions(
 	reports []PeerSyncWatermarks, sessions []uint64, absent []AbsentSession, index uint64,
-) (silent []AbsentSession, ready bool) {
-	ready = true
+) (unreported []AbsentSession, othersReported bool) {
+	othersReported = true
 	for _, s := range sessions {
 		if report, ok := reportOf(reports, s); ok && report.Acked >= index {
 			continue
 		}
 		if i := slices.IndexFunc(absent, func(a AbsentSession) bool { return a.Session == s }); i >= 0 {
-			silent = append(silent, absent[i])
+			unreported = append(unreported, absent[i])
 		} else {
-			ready = false
+			othersReported = false
 		}
 	}
-	return silent, ready
+	return unreported, othersReported
 }
 
 // openOrphans returns the orphans that sessions have reported as open.
 func openOrphans(reports []PeerSyncWatermarks, sessions []uint64) map[meta.Ino]bool {
-	held := map[meta.Ino]bool{}
+	open := map[meta.Ino]bool{}
 	for _, s := range sessions {
 		report, _ := reportOf(reports, s)
 		for _, ino := range report.OpenOrphans {
-			held[ino] = true
+			open[ino] = true
 		}
 	}
-	return held
+	return open
 }
 
 // indexSeenByAll returns an index up to which every session may have seen all changes.
@@ -286,7 +286,7 @@ func (rp *Repairer) Applied(c *meta.Change) {
 // prune forgets the creations up to the index seen. If lookups follow, it prepares the others for them.
 func (l *creationLog) prune(seen uint64, lookups bool) {
 	l.mu.Lock()
-	l.recent = slices.DeleteFunc(l.recent, func(x inodeCreation) bool { return x.index <= seen })
+	l.recent = slices.DeleteFunc(l.recent, func(c inodeCreation) bool { return c.index <= seen })
 	var taken []inodeCreation
 	if lookups || len(l.recent) == 0 {
 		taken = l.recent
@@ -297,13 +297,13 @@ func (l *creationLog) prune(seen uint64, lookups bool) {
 	if !lookups || l.byIno == nil {
 		l.byIno = map[meta.Ino]inodeCreation{}
 	}
-	for _, x := range taken[:min(len(taken), creationsMax.Max()-len(l.byIno))] {
-		l.byIno[x.ino] = x
+	for _, c := range taken[:min(len(taken), creationsMax.Max()-len(l.byIno))] {
+		l.byIno[c.ino] = c
 	}
 }
 
 // isUnknownTo reports whether another session has created ino too late for the absent mount to see it.
 func (l *creationLog) isUnknownTo(a AbsentSession, ino meta.Ino) bool {
-	x, known := l.byIno[ino]
-	return known && x.index >= a.FirstUnseen && x.session != a.Session
+	c, known := l.byIno[ino]
+	return known && c.index >= a.FirstUnseen && c.session != a.Session
 }

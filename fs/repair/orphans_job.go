@@ -12,7 +12,7 @@ import (
 
 const (
 	reapTimeout = 30 * time.Second // time limit of one pass over orphans
-	reapSlice   = reapTimeout / 6  // time for which a pass deletes orphans, and again for which it trims files
+	reapBudget  = reapTimeout / 6  // time for which a pass deletes orphans, and again for which it trims files
 )
 
 // orphansJob deletes files without a name.

@@ -34,7 +34,7 @@ var outdatedBatchMax = caps.New("outdated copies in memory", 1<<14, 3)
 func (o *OutdatedCopyPruner) Prune(
 	ctx context.Context, spans []blockstore.Span, neededBytes int64, drop func([]blockstore.Span) error,
 ) (done bool, err error) {
-	if spans, err = o.withoutOwnSpans(ctx, spans); err != nil {
+	if spans, err = o.withoutAssigned(ctx, spans); err != nil {
 		return false, err
 	}
 
@@ -57,7 +57,7 @@ func (o *OutdatedCopyPruner) Prune(
 
 // withoutOwnSpans removes the spans that a map places on this peer, which are nearly all after the
 // ReturnedReplicaRegistrar's work.
-func (o *OutdatedCopyPruner) withoutOwnSpans(ctx context.Context, spans []blockstore.Span) ([]blockstore.Span, error) {
+func (o *OutdatedCopyPruner) withoutAssigned(ctx context.Context, spans []blockstore.Span) ([]blockstore.Span, error) {
 	v, err := o.LatestView(ctx)
 	if err != nil {
 		return nil, err
@@ -76,9 +76,9 @@ func (o *OutdatedCopyPruner) withoutOwnSpans(ctx context.Context, spans []blocks
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return nil, err
 		}
-		for _, k := range list {
-			s := k.Extent.Span
-			end := k.Extent.Span.First + k.Extent.Span.Count
+		for _, piece := range list {
+			s := piece.Extent.Span
+			end := piece.Extent.Span.First + piece.Extent.Span.Count
 			i, _ := slices.BinarySearchFunc(spans, s, order)
 			for ; i < len(spans) && spans[i].Extent == s.Extent && spans[i].First+spans[i].Count <= end; i++ {
 				spans[i].Count = 0
@@ -149,20 +149,20 @@ func (o *OutdatedCopyPruner) pruneBatch(
 
 // plansWithVerdicts returns the pieces with their verdicts, ordered by extent.
 func (o *OutdatedCopyPruner) plansWithVerdicts(
-	v *meta.StateView, named []meta.InodeExtentPair,
+	v *meta.StateView, referenced []meta.InodeExtentPair,
 ) (plans []*CopyPlan, err error) {
 	checker := placement.RedundancyCheckerFor(o.DropCheck.Members())
 	byID := map[blockstore.ID][]*CopyPlan{}
-	for _, k := range named {
-		p := &CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: k.Ino, Extent: k.Extent}}
-		if k.Ino != meta.Striped && !slices.Contains(k.Extent.Holders(), o.Self) {
-			file, err := v.Stat(k.Ino)
+	for _, piece := range referenced {
+		p := &CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: piece.Ino, Extent: piece.Extent}}
+		if piece.Ino != meta.Striped && !slices.Contains(piece.Extent.Holders(), o.Self) {
+			file, err := v.Stat(piece.Ino)
 			if err != nil {
 				return nil, err
 			}
-			p.RedundancyVerdict = checker.Verdict(file.Layout.Goal(), k.Extent.Location.Peers)
+			p.RedundancyVerdict = checker.Verdict(file.Layout.Goal(), piece.Extent.Location.Peers)
 		}
-		byID[k.Extent.Span.Extent] = append(byID[k.Extent.Span.Extent], p)
+		byID[piece.Extent.Span.Extent] = append(byID[piece.Extent.Span.Extent], p)
 	}
 	for _, pieces := range byID {
 		plans = append(plans, pieces...)
@@ -201,9 +201,9 @@ func (o *OutdatedCopyPruner) findDeletable(
 		keptBlocks.add(p.Extent.Span)
 		allPlaced = false
 		if errors.Is(requests[i].Err, fault.Busy) && p.Ino != meta.Striped && len(p.PendingDeleters) == 0 {
-			c, err := o.Store.Examine(ctx, p.Extent.Span.Extent)
-			if err == nil && len(blocksOf(p.Extent).Minus(c.Live.Minus(c.Bad))) == 0 {
-				_ = o.reclaim(ctx, []*CopyPlan{p}) // the copy stays in any case
+			health, err := o.Store.Examine(ctx, p.Extent.Span.Extent)
+			if err == nil && len(blocksOf(p.Extent).Minus(health.Live.Minus(health.Bad))) == 0 {
+				_ = o.register(ctx, []*CopyPlan{p}) // the copy stays in any case
 			}
 		}
 	}
@@ -249,12 +249,12 @@ func FindUnreferenced(
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return nil, nil, err
 		}
-		for _, k := range list {
-			if s := k.Extent.Span; candidateBlocks[s.Extent].Overlaps(blockset.Run{
+		for _, piece := range list {
+			if s := piece.Extent.Span; candidateBlocks[s.Extent].Overlaps(blockset.Run{
 				First: s.First,
 				End:   s.First + s.Count,
 			}) {
-				referenced = append(referenced, k)
+				referenced = append(referenced, piece)
 				referencedBlocks.add(s)
 			}
 		}

@@ -21,7 +21,7 @@ type CopyPlan struct {
 	PieceCount int // number of pieces of the extent in the file's map
 	// Peers that must still delete parts of the extent, and would delete a new replica, too; and absent peers.
 	PendingDeleters []cluster.PeerID
-	useless         []cluster.PeerID // if it is crowded: peers on which another replica or shard would not help
+	unhelpfulPeers  []cluster.PeerID // if it is crowded: peers on which another replica or shard would not help
 	NewExtents      []extent.Extent  // the extents that replace it in the map
 	NewHolders      []cluster.PeerID // peers that got a replica and must sync it
 	// Session in which Next was written as new extents; 0 if Next is the old extent with more replicas.
@@ -30,9 +30,9 @@ type CopyPlan struct {
 	hasDeadHolder      bool // it lacks a replica that a dead member has
 	copiedReadableOnly bool // the new replica has only the readable blocks
 
-	farTarget     cluster.PeerID   // if set, the plan only gives this far peer its replica
-	skipFarCopies bool             // it fails with errNeedsFarCopy rather than wait for the link to a far peer
-	farHolders    []cluster.PeerID // far peers that get the new extents too, if it is written anew
+	offsiteTarget   cluster.PeerID   // if set, the plan only gives this far peer its replica
+	postponeOffsite bool             // it fails with errNeedsFarCopy rather than wait for the link to a far peer
+	offsiteHolders  []cluster.PeerID // far peers that get the new extents too, if it is written anew
 
 	lostExtents []extent.Extent // fill the gaps in Next, for the blocks that a stripe has lost
 }
@@ -108,23 +108,23 @@ type PieceCountsByExtent struct {
 const pieceDistanceMax = blockstore.MaxBlocks * blockstore.Size
 
 // Count returns the number of pieces of the extent of s in the map. Call it in the order of the map.
-func (w *PieceCountsByExtent) Count(v *meta.StateView, s meta.UnderReplicated) (int, error) {
-	if off := s.Extent.Off; s.Ino != w.ino || off+pieceDistanceMax > w.end {
-		*w = PieceCountsByExtent{
+func (c *PieceCountsByExtent) Count(v *meta.StateView, s meta.UnderReplicated) (int, error) {
+	if off := s.Extent.Off; s.Ino != c.ino || off+pieceDistanceMax > c.end {
+		*c = PieceCountsByExtent{
 			ino:   s.Ino,
 			off:   max(0, off-pieceDistanceMax),
 			end:   off + 5*pieceDistanceMax,
 			count: map[blockstore.ID]int{},
 		}
-		m, err := v.Extents(w.ino, w.off, w.end-w.off)
+		m, err := v.Extents(c.ino, c.off, c.end-c.off)
 		if err != nil {
 			return 0, err
 		}
 		for _, e := range m {
-			w.count[e.Span.Extent]++
+			c.count[e.Span.Extent]++
 		}
 	}
-	return w.count[s.Extent.Span.Extent], nil
+	return c.count[s.Extent.Span.Extent], nil
 }
 
 // AddWritten notes the pieces that a session has written for the bytes from off on. The last one gets the tail.
@@ -286,8 +286,8 @@ func ForEachSized(n int, size func(i int) int64, fn func(i int)) {
 }
 
 // Without returns the peers in ids that are not in known.
-func Without(ids, known []cluster.PeerID) []cluster.PeerID {
-	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool { return slices.Contains(known, id) })
+func Without(ids, exclude []cluster.PeerID) []cluster.PeerID {
+	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool { return slices.Contains(exclude, id) })
 }
 
 // ForEach runs fn(0) to fn(n-1), at most parallelMax at a time, and waits for all.

@@ -11,7 +11,7 @@ import (
 const (
 	// rejudgeInterval is the time after which a pass judges all history again if a layout has changed, so that the data
 	// that only snapshots hold follows it. After other changes that happens daily.
-	rejudgeInterval = time.Hour
+	layoutRescanInterval = time.Hour
 	// pruneSleepRatio is the pause after a pass, as a multiple of its duration. A deleted snapshot ends the pause.
 	pruneSleepRatio = 5
 )
@@ -63,7 +63,7 @@ func (p *snapshotHistoryPruner) newestIndex() uint64 {
 func (p *snapshotHistoryPruner) step(ctx context.Context) (job.StepResult, error) {
 	began := time.Now()
 	history := p.repairer.opts.History
-	if age := began.Sub(p.resetAt); (age > rejudgeInterval && history.Layouts() != p.layoutsAtReset) ||
+	if age := began.Sub(p.resetAt); (age > layoutRescanInterval && history.Layouts() != p.layoutsAtReset) ||
 		(age > job.FullWalkAfter && p.newestIndex() != p.indexAtReset) {
 		p.reset()
 	}

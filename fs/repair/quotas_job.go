@@ -8,7 +8,7 @@ import (
 	"dfs/fs/meta"
 )
 
-const uncountedBatch = 256 // directories in one op
+const quotaDirsPerOp = 256 // directories in one op
 
 // quotasJob counts the files below directories whose quota was set or removed.
 func (j *Jobs) quotasJob() job.Job {
@@ -30,7 +30,7 @@ func (j *Jobs) countTrees(ctx context.Context) (job.StepResult, error) {
 			return job.Retry, err
 		}
 
-		list, err := v.DirsAwaitingCount(after, uncountedBatch)
+		list, err := v.DirsAwaitingCount(after, quotaDirsPerOp)
 		v.Close()
 		switch {
 		case err != nil:

@@ -32,26 +32,26 @@ import (
 // BlockDataPlane is the part of the data plane that repair uses.
 type BlockDataPlane interface {
 	Copy(
-		ctx context.Context, s blockstore.Span, note blockstore.ExtentOwner, from placement.ExtentLocation,
+		ctx context.Context, s blockstore.Span, owner blockstore.ExtentOwner, from placement.ExtentLocation,
 		to cluster.PeerID,
 	) error
 	Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error
 	ReadStored(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error
 	Verify(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, at cluster.PeerID) error
 	Write(
-		ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout,
+		ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 	) ([]pool.WrittenExtent, error)
 	WriteKeepingFree(
-		ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout,
+		ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 	) ([]pool.WrittenExtent, error)
 	WriteTo(
-		ctx context.Context, data []byte, note blockstore.ExtentOwner, peers []cluster.PeerID,
+		ctx context.Context, data []byte, owner blockstore.ExtentOwner, peers []cluster.PeerID,
 	) (pool.WrittenExtent, error)
-	WriteStripe(ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout,
+	WriteStripe(ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 		relieved ...cluster.PeerID) (pool.Stripe, error)
 	SyncEach(ctx context.Context, peers []cluster.PeerID) []error
 	RestartMark() uint64
-	RestartedSince(peer cluster.PeerID, moment uint64) bool // then it may have lost unsynced bytes
+	RestartedSince(peer cluster.PeerID, mark uint64) bool // then it may have lost unsynced bytes
 	// Deletes, in the background, extents that no map will ever name.
 	DeleteLater(s blockstore.Span, peers ...cluster.PeerID)
 }
@@ -70,7 +70,7 @@ type Options struct {
 	Members   func() cluster.View
 	Pool      BlockDataPlane
 	DropCheck *ReplicaDropSafetyCheck
-	PolicyFor func(w placement.Layout, have []cluster.PeerID) placement.Policy // selects the peers for further replicas
+	PolicyFor func(layout placement.Layout, holders []cluster.PeerID) placement.Policy // selects the peers for further replicas
 	// maximum bytes a second that RestoreCopies copies, and that balancing and encryption each write; 0: no limit
 	Rate int64
 	Log  *slog.Logger
@@ -78,15 +78,15 @@ type Options struct {
 
 // Repairer runs the leader's passes. Two passes of one kind must not run at the same time.
 type Repairer struct {
-	opts         Options
-	session      atomic.Uint64
-	rate         job.RateLimiter // of RestoreCopies
-	farThrottles farCopyThrottlesByPeer
+	opts             Options
+	session          atomic.Uint64
+	rate             job.RateLimiter // of RestoreCopies
+	offsiteThrottles offsiteThrottles
 
 	orphans          []meta.Ino // for ReapOrphans: orphans that were seen, and may still be open
 	orphansIndex     uint64     // index of the state in which they were seen
 	lastOrphan       meta.Ino
-	silentMounts     []leaseExpiredMount    // in the last pass
+	absentMounts     []absentMount          // in the last pass
 	uncheckedOrphans job.DirtySet[meta.Ino] // orphans that are not known to wait for these mounts
 	creations        creationLog
 }

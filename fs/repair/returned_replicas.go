@@ -45,25 +45,25 @@ func LivingPeers(members cluster.View) (ids []cluster.PeerID) {
 
 // Pass adds this peer to the locations of the pieces that its store has, and that need it. It returns their number, and
 // the number of pieces that need another pass.
-func (r *ReturnedReplicaRegistrar) Pass(ctx context.Context) (reclaimed, postponed int, err error) {
+func (r *ReturnedReplicaRegistrar) Pass(ctx context.Context) (registered, postponed int, err error) {
 	var pos meta.ExtentScanCursor
 	for done := false; !done && err == nil; {
 		var plans []*CopyPlan
-		if plans, pos, done, err = r.nextReclaimable(ctx, pos); err != nil {
+		if plans, pos, done, err = r.nextCandidates(ctx, pos); err != nil {
 			break
 		}
 
 		postponed += len(plans)
 		// This peer must first delete its freed parts of these extents, which would take the reclaimed blocks too.
 		plans = slices.DeleteFunc(plans, func(p *CopyPlan) bool { return len(p.PendingDeleters) > 0 })
-		if err = r.reclaim(ctx, plans); err != nil {
+		if err = r.register(ctx, plans); err != nil {
 			break
 		}
 
 		for _, p := range plans {
 			switch {
 			case p.Err == nil:
-				reclaimed++
+				registered++
 				postponed--
 			case errors.Is(p.Err, fault.Permission), errors.Is(p.Err, fault.ReadOnly): // left to the leader
 				postponed--
@@ -72,11 +72,11 @@ func (r *ReturnedReplicaRegistrar) Pass(ctx context.Context) (reclaimed, postpon
 			}
 		}
 	}
-	return reclaimed, postponed, err
+	return registered, postponed, err
 }
 
 // nextReclaimable returns the next pieces that the store's index has, and that need this peer as a further holder.
-func (r *ReturnedReplicaRegistrar) nextReclaimable(
+func (r *ReturnedReplicaRegistrar) nextCandidates(
 	ctx context.Context, pos meta.ExtentScanCursor,
 ) (plans []*CopyPlan, next meta.ExtentScanCursor, done bool, err error) {
 	v, err := r.View()
@@ -85,8 +85,8 @@ func (r *ReturnedReplicaRegistrar) nextReclaimable(
 	}
 	defer v.Close()
 	list, next, done, err := v.Replicas(cluster.PeerID{}, pos, WalkStep)
-	onlyInFarStates, farStatesErr := v.OnlyInFarStates()
-	if err = cmp.Or(err, farStatesErr, ctx.Err()); err != nil {
+	isOffsiteOnly, snapshotErr := v.OnlyInFarStates()
+	if err = cmp.Or(err, snapshotErr, ctx.Err()); err != nil {
 		return nil, pos, false, err
 	}
 
@@ -96,25 +96,26 @@ func (r *ReturnedReplicaRegistrar) nextReclaimable(
 	isLiving := func(id cluster.PeerID) bool { return slices.Contains(living, id) }
 	byID := map[blockstore.ID][]*CopyPlan{}
 	var file meta.Inode
-	for _, k := range list {
-		id := k.Extent.Span.Extent
-		holders := k.Extent.Holders()
-		if k.Ino == meta.Striped || slices.Contains(holders, r.Self) || (onlyInFarStates(k) && !members.Far(r.Self)) {
+	for _, piece := range list {
+		id := piece.Extent.Span.Extent
+		holders := piece.Extent.Holders()
+		if piece.Ino == meta.Striped || slices.Contains(holders, r.Self) ||
+			(isOffsiteOnly(piece) && !members.Far(r.Self)) {
 			continue
 		}
 		if live, err := r.Store.Live(ctx, id); err != nil {
 			return nil, pos, false, err
-		} else if len(blocksOf(k.Extent).Minus(live)) > 0 {
+		} else if len(blocksOf(piece.Extent).Minus(live)) > 0 {
 			continue
 		}
 
-		if file.Ino != k.Ino {
-			if file, err = v.Stat(k.Ino); err != nil {
+		if file.Ino != piece.Ino {
+			if file, err = v.Stat(piece.Ino); err != nil {
 				return nil, pos, false, err
 			}
 		}
 		if !slices.ContainsFunc(holders, isLiving) || r.improvesPlacement(checker, file.Layout.Goal(), holders) {
-			p := &CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: k.Ino, Extent: k.Extent}}
+			p := &CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: piece.Ino, Extent: piece.Extent}}
 			plans = append(plans, p)
 			byID[id] = append(byID[id], p)
 		}
@@ -136,7 +137,7 @@ func (r *ReturnedReplicaRegistrar) improvesPlacement(
 }
 
 // reclaim adds this peer to the locations of pieces, which are in the order of the maps. It sets Err of each.
-func (r *ReturnedReplicaRegistrar) reclaim(ctx context.Context, plans []*CopyPlan) error {
+func (r *ReturnedReplicaRegistrar) register(ctx context.Context, plans []*CopyPlan) error {
 	if len(plans) == 0 {
 		return nil
 	}
@@ -182,7 +183,7 @@ func (r *ReturnedReplicaRegistrar) proposeAsHolder(ctx context.Context, pieces [
 
 // isBeingReclaimed reports whether a peer that is checking its store has a piece without being its holder. That peer is
 // about to enter it in the map, so a copy would be wasted.
-func (d *ReplicaDropSafetyCheck) isBeingReclaimed(ctx context.Context, p *CopyPlan) bool {
+func (d *ReplicaDropSafetyCheck) isOnReturnedDisk(ctx context.Context, p *CopyPlan) bool {
 	return d.IndexedBlocks != nil && slices.ContainsFunc(d.Members().Peers, func(m cluster.Peer) bool {
 		return m.Surveying && m.Available() && !slices.Contains(p.Extent.Holders(), m.ID) &&
 			len(blocksOf(p.Extent).Minus(d.IndexedBlocks(ctx, m.ID, p.Extent.Span.Extent))) == 0

@@ -273,12 +273,12 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 		return false, err
 	}
 	list, next, done, err := v.Replicas(s.Self, s.State().Cursor, scrubViewRecords)
-	list = slices.DeleteFunc(list, func(k meta.InodeExtentPair) bool {
-		if !pool.MayBeLogged(k.Extent.Span.Extent) {
+	list = slices.DeleteFunc(list, func(piece meta.InodeExtentPair) bool {
+		if !pool.MayBeLogged(piece.Extent.Span.Extent) {
 			return false
 		}
-		waits, _ := v.AwaitsPeer(k.Extent.Span.Extent, s.Self) // after an error the store is asked
-		return waits
+		inLog, _ := v.AwaitsPeer(piece.Extent.Span.Extent, s.Self) // after an error the store is asked
+		return inLog
 	})
 	shared := sharedExtents(v, list)
 	v.Close()
@@ -306,7 +306,7 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 			if !r.succeeded {
 				return false, r.err
 			}
-			bad = len(lackingBlocks([]meta.InodeExtentPair{entry}, r.health)) > 0
+			bad = len(missingOrBadBlocks([]meta.InodeExtentPair{entry}, r.health)) > 0
 			if shared[id] {
 				s.cacheHealth(id, r.health)
 			}
@@ -347,23 +347,23 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 }
 
 // wasFreed reports whether the blocks that a read has missed of a piece have left its file or this peer meanwhile.
-func (s *Scrubber) wasFreed(k meta.InodeExtentPair, found blockstore.ExtentHealth) bool {
+func (s *Scrubber) wasFreed(piece meta.InodeExtentPair, found blockstore.ExtentHealth) bool {
 	v, err := s.View()
 	if err != nil {
 		return false
 	}
 	defer v.Close()
-	current, err := refreshPieces(v, []meta.InodeExtentPair{k})
-	elsewhere := func(k meta.InodeExtentPair) bool { return !slices.Contains(k.Extent.Location.Peers, s.Self) }
-	return err == nil && len(lackingBlocks(slices.DeleteFunc(current, elsewhere), found)) == 0
+	current, err := refreshPieces(v, []meta.InodeExtentPair{piece})
+	elsewhere := func(piece meta.InodeExtentPair) bool { return !slices.Contains(piece.Extent.Location.Peers, s.Self) }
+	return err == nil && len(missingOrBadBlocks(slices.DeleteFunc(current, elsewhere), found)) == 0
 }
 
 // sharedExtents returns the extents of list that several files may name: those of packs, clones and snapshots. After an
 // error, an extent is only read more often.
 func sharedExtents(v *meta.StateView, list []meta.InodeExtentPair) map[blockstore.ID]bool {
 	shared := map[blockstore.ID]bool{}
-	for _, k := range list {
-		id := k.Extent.Span.Extent
+	for _, piece := range list {
+		id := piece.Extent.Span.Extent
 		if _, known := shared[id]; !known {
 			counts, _ := v.Shared(id)
 			shared[id] = len(counts) > 0
@@ -373,9 +373,9 @@ func sharedExtents(v *meta.StateView, list []meta.InodeExtentPair) map[blockstor
 }
 
 // cacheHealth keeps the condition of a shared extent for the other files that name it.
-func (s *Scrubber) cacheHealth(id blockstore.ID, c blockstore.ExtentHealth) {
+func (s *Scrubber) cacheHealth(id blockstore.ID, health blockstore.ExtentHealth) {
 	if s.sharedHealth == nil || len(s.sharedHealth) == scrubSharedMax {
 		s.sharedHealth = map[blockstore.ID]blockstore.ExtentHealth{}
 	}
-	s.sharedHealth[id] = c
+	s.sharedHealth[id] = health
 }

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	scrubBursts = int(scrubInterval/clock.Day) - 1 // over which a normal pass is spread; one is left for delays
+	scrubWindows = int(scrubInterval/clock.Day) - 1 // over which a normal pass is spread; one is left for delays
 
 	scrubRateMin   = 1 << 20          // lowest rate, in bytes a second
 	scrubRateFast  = 64 << 20         // rate for each disk of a requested pass, and of one that is far behind
@@ -29,12 +29,12 @@ func (s *Scrubber) rateOf(st ScrubState) int64 {
 	if st.Fast {
 		return fastRate
 	}
-	rateOverBursts := func(bytes int64, bursts int) int64 {
-		return int64(float64(bytes) / float64(max(1, bursts)) / s.Window.Hours.Length.Seconds())
+	rateOverWindows := func(bytes int64, windows int) int64 {
+		return int64(float64(bytes) / float64(max(1, windows)) / s.Window.Hours.Length.Seconds())
 	}
 	days := int(s.Now().Sub(st.Began) / clock.Day)
-	catchUp := min(rateOverBursts(st.Total-st.BytesRead, scrubBursts-days), fastRate)
-	return max(scrubRateMin, rateOverBursts(st.Total, scrubBursts), catchUp)
+	catchUp := min(rateOverWindows(st.Total-st.BytesRead, scrubWindows-days), fastRate)
+	return max(scrubRateMin, rateOverWindows(st.Total, scrubWindows), catchUp)
 }
 
 // Forecast returns the rate of a running pass in bytes a second, and the time until its end. resumes is zero unless the
@@ -62,7 +62,7 @@ func (s *Scrubber) NoteOtherCheck() {
 // disk in use to others.
 func (s *Scrubber) throttleAfterRead(ctx context.Context, disk int, n int64, took time.Duration) {
 	inUse := s.Disks.InUse(disk)
-	inBurst := s.Window.IsOpen()
+	inWindow := s.Window.IsOpen()
 	s.mu.Lock()
 	st := &s.state
 	requested := s.requestSignal
@@ -78,13 +78,13 @@ func (s *Scrubber) throttleAfterRead(ctx context.Context, disk int, n int64, too
 
 	if inUse || time.Since(s.lastOtherCheck) < time.Second {
 		pause := st.pauseAfter(s.Now(), n, took)
-		if inBurst && pause >= wait {
+		if inWindow && pause >= wait {
 			st.deferredBytes += max(0, int64((took+pause).Seconds()*float64(s.rate.Limit))-n)
 		}
 		wait = max(wait, pause)
 	}
 
-	if !inBurst {
+	if !inWindow {
 		st.deferredBytes -= n
 	}
 	// Other disks may have read more meanwhile.
@@ -103,7 +103,7 @@ func (s *Scrubber) throttleAfterRead(ctx context.Context, disk int, n int64, too
 // bytesBehind returns the bytes that a normal pass has yet to read today.
 func (st ScrubState) bytesBehind(now time.Time) int64 {
 	days := int64(now.Sub(st.Began)/clock.Day) + 1
-	return (st.Total/int64(scrubBursts)+1)*days - st.BytesRead
+	return (st.Total/int64(scrubWindows)+1)*days - st.BytesRead
 }
 
 // pauseAfter returns the pause after a read of n bytes from a disk in use. It is shorter if the pass would otherwise

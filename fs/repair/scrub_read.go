@@ -31,10 +31,10 @@ func (s *Scrubber) beginReads(
 ) map[blockstore.ID]*scrubRead {
 	reads := map[blockstore.ID]*scrubRead{}
 	byDisk := map[int][]*scrubRead{}
-	for _, k := range list {
-		id := k.Extent.Span.Extent
-		if c, known := s.sharedHealth[id]; reads[id] != nil ||
-			(known && len(lackingBlocks([]meta.InodeExtentPair{k}, c)) == 0) {
+	for _, piece := range list {
+		id := piece.Extent.Span.Extent
+		if health, known := s.sharedHealth[id]; reads[id] != nil ||
+			(known && len(missingOrBadBlocks([]meta.InodeExtentPair{piece}, health)) == 0) {
 			continue
 		}
 		disk := s.Disks.DiskOf(ctx, id)

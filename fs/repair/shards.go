@@ -60,7 +60,7 @@ func (rp *Repairer) MoveShard(ctx context.Context, shard extent.Extent) error {
 // copyShard rebuilds a shard on a peer without another shard of the stripe.
 func (rp *Repairer) copyShard(ctx context.Context, p *CopyPlan, targets *shardTargets) error {
 	e := p.Extent
-	if err := rp.findRelief(p); err != nil {
+	if err := rp.excludeUnhelpfulPeers(p); err != nil {
 		return err
 	}
 
@@ -69,7 +69,7 @@ func (rp *Repairer) copyShard(ctx context.Context, p *CopyPlan, targets *shardTa
 	otherPeers := Without(e.Location.Peers, e.Holders())
 	to, err := targets.pick(placement.ShardOf(e.Span.Extent, 0), func(avoid []cluster.PeerID) (cluster.PeerID, error) {
 		policy := rp.opts.PolicyFor(shape, slices.Concat(otherPeers, avoid))
-		avoid = slices.Concat(avoid, e.Location.Peers, e.Location.Far, p.PendingDeleters, p.useless)
+		avoid = slices.Concat(avoid, e.Location.Peers, e.Location.Far, p.PendingDeleters, p.unhelpfulPeers)
 		picked, _, err := policy.Pick(members, 1, e.Span.Count, avoid)
 		if err != nil {
 			return cluster.PeerID{}, err
@@ -86,7 +86,7 @@ func (rp *Repairer) copyShard(ctx context.Context, p *CopyPlan, targets *shardTa
 
 	// Without a session, so that the sweep deletes an uncommitted copy as soon as its stripe is gone.
 	owner := blockstore.ExtentOwner{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()}
-	if err = rp.opts.Pool.Copy(ctx, e.Span, owner, e.Location, to); rp.mayBeDamage(e, err) {
+	if err = rp.opts.Pool.Copy(ctx, e.Span, owner, e.Location, to); rp.mayBeDataLoss(e, err) {
 		err = rp.copyReadableBlocks(ctx, p, to)
 	}
 	if err != nil {

@@ -21,7 +21,7 @@ func (p *CopyPlan) missingReplicas() int {
 }
 
 // findRelief notes the peers that would not help a crowded extent. It fails if no member would.
-func (rp *Repairer) findRelief(p *CopyPlan) error {
+func (rp *Repairer) excludeUnhelpfulPeers(p *CopyPlan) error {
 	if p.Crowded == 0 {
 		return nil
 	}
@@ -32,7 +32,7 @@ func (rp *Repairer) findRelief(p *CopyPlan) error {
 	}
 	for i := range members.Peers {
 		if id := members.Peers[i].ID; !slices.Contains(to, id) {
-			p.useless = append(p.useless, id)
+			p.unhelpfulPeers = append(p.unhelpfulPeers, id)
 		}
 	}
 	return nil
@@ -40,10 +40,10 @@ func (rp *Repairer) findRelief(p *CopyPlan) error {
 
 // isSafer reports whether replicas on the given peers are safer than those that p has.
 func (rp *Repairer) isSafer(p *CopyPlan, peers []cluster.PeerID) bool {
-	if !p.farTarget.IsZero() {
+	if !p.offsiteTarget.IsZero() {
 		return !placement.RedundancyCheckerFor(rp.opts.Members()).ReducesSafety(p.Goal, p.Extent.Location.Peers, peers)
 	}
-	peers = Without(peers, p.farHolders)
+	peers = Without(peers, p.offsiteHolders)
 	if p.Crowded == 0 {
 		return len(peers) > p.Have
 	}

@@ -42,7 +42,7 @@ const filesPerView = 256 // files per view
 // damaged counts the extents that no other peer is known to have.
 func (s *StartupVerifier) Run(ctx context.Context) (lost, damaged int, err error) {
 	for after := meta.Ino(0); ; {
-		missing, last, err := s.findMissing(ctx, after)
+		missing, lastIno, err := s.findMissing(ctx, after)
 		if err != nil {
 			return lost, damaged, err
 		}
@@ -74,10 +74,10 @@ func (s *StartupVerifier) Run(ctx context.Context) (lost, damaged int, err error
 			}
 		}
 
-		if last == after {
+		if lastIno == after {
 			return lost, damaged, nil
 		}
-		after = last
+		after = lastIno
 	}
 }
 
@@ -85,7 +85,7 @@ func (s *StartupVerifier) Run(ctx context.Context) (lost, damaged int, err error
 // files that have unsynced commits, or whose commits became stable without this peer.
 func (s *StartupVerifier) findMissing(
 	ctx context.Context, after meta.Ino,
-) (missing []meta.InodeExtentPair, last meta.Ino, err error) {
+) (missing []meta.InodeExtentPair, lastIno meta.Ino, err error) {
 	v, err := s.View()
 	if err != nil {
 		return nil, after, err
@@ -106,7 +106,7 @@ func (s *StartupVerifier) findMissing(
 	slices.Sort(inos)
 	inos = slices.Compact(inos)
 	inos = inos[:min(len(inos), filesPerView)]
-	last = inos[len(inos)-1]
+	lastIno = inos[len(inos)-1]
 
 	for _, ino := range inos { // unsynced pieces may have moved to shadows
 		shadows, err := v.Shadows(ino)
@@ -137,7 +137,7 @@ func (s *StartupVerifier) findMissing(
 			}
 		}
 	}
-	return missing, last, nil
+	return missing, lastIno, nil
 }
 
 // hasLost reports whether the store of self should have a replica of e, and does not. A rotten block counts as present:
@@ -163,10 +163,10 @@ func withdrawHolder(
 	pieces ...meta.InodeExtentPair,
 ) error {
 	op := meta.ReplaceExtents{Ino: pieces[0].Ino}
-	for _, k := range pieces {
-		next := k.Extent
+	for _, piece := range pieces {
+		next := piece.Extent
 		next.Location.Peers = Without(next.Location.Peers, []cluster.PeerID{self})
-		op.Old = append(op.Old, k.Extent)
+		op.Old = append(op.Old, piece.Extent)
 		op.New = append(op.New, next)
 	}
 

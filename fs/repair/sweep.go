@@ -110,7 +110,7 @@ func (s *OrphanSweeper) Pass(ctx context.Context) (swept int, err error) {
 // markMapped walks over all maps, and marks their extents in the sorted batch. The maps change meanwhile, so a missing
 // mark proves nothing.
 func (s *OrphanSweeper) markMapped(ctx context.Context, batch []storedExtent) error {
-	compare := func(x storedExtent, id blockstore.ID) int { return bytes.Compare(x.id[:], id[:]) }
+	compare := func(replica storedExtent, id blockstore.ID) int { return bytes.Compare(replica.id[:], id[:]) }
 	for pos := (meta.ExtentScanCursor{}); ; {
 		_, v, err := s.LatestView(ctx)
 		if err != nil {
@@ -119,8 +119,8 @@ func (s *OrphanSweeper) markMapped(ctx context.Context, batch []storedExtent) er
 		began := time.Now()
 		list, next, done, err := v.Replicas(cluster.PeerID{}, pos, WalkStep)
 		v.Close()
-		for _, k := range list {
-			if i, found := slices.BinarySearchFunc(batch, k.Extent.Span.Extent, compare); found {
+		for _, piece := range list {
+			if i, found := slices.BinarySearchFunc(batch, piece.Extent.Span.Extent, compare); found {
 				batch[i].isMapped = true
 			}
 		}
@@ -155,11 +155,11 @@ func (s *OrphanSweeper) readOwners(ctx context.Context, part []storedExtent) (li
 		if stored.isMapped {
 			continue
 		}
-		x := pool.OrphanReplica{Span: blockstore.Span{Extent: stored.id}}
-		x.Note, x.Span.Count, err = s.Store.OwnerOf(ctx, stored.id)
+		replica := pool.OrphanReplica{Span: blockstore.Span{Extent: stored.id}}
+		replica.Note, replica.Span.Count, err = s.Store.OwnerOf(ctx, stored.id)
 		switch {
 		case err == nil:
-			list = append(list, x)
+			list = append(list, replica)
 		case errors.Is(err, fault.NotExist), errors.Is(err, fault.Corrupt): // deleted meanwhile, or left to the scrub
 		default:
 			return nil, err
@@ -193,15 +193,15 @@ func (s *OrphanSweeper) orphansOf(v *meta.StateView, sessions []uint64, list []p
 	orphans []blockstore.Span, err error,
 ) {
 	var ofEndedSessions []pool.OrphanReplica
-	for _, x := range list {
-		if x.Note.Ino == 0 || slices.Contains(sessions, x.Note.Session) {
+	for _, replica := range list {
+		if replica.Note.Ino == 0 || slices.Contains(sessions, replica.Note.Session) {
 			continue
 		}
 
 		// The session may be about to begin, so it counts as ended only in the next pass.
-		s.State.Missing[x.Note.Session] = true
-		if s.State.MissingBefore[x.Note.Session] {
-			ofEndedSessions = append(ofEndedSessions, x)
+		s.State.Missing[replica.Note.Session] = true
+		if s.State.MissingBefore[replica.Note.Session] {
+			ofEndedSessions = append(ofEndedSessions, replica)
 		}
 	}
 
@@ -211,18 +211,18 @@ func (s *OrphanSweeper) orphansOf(v *meta.StateView, sessions []uint64, list []p
 	}
 
 	copyIsReferenced := map[blockstore.ID]bool{} // true if a map names it
-	for i, x := range ofEndedSessions {
-		if !isReferenced[i] && x.Note.Session == 0 {
-			copyIsReferenced[x.Span.Extent] = false
+	for i, replica := range ofEndedSessions {
+		if !isReferenced[i] && replica.Note.Session == 0 {
+			copyIsReferenced[replica.Span.Extent] = false
 		}
 	}
 	if err := findInAllMaps(v, copyIsReferenced); err != nil {
 		return nil, err
 	}
 
-	for i, x := range ofEndedSessions {
-		if !isReferenced[i] && !copyIsReferenced[x.Span.Extent] {
-			orphans = append(orphans, x.Span)
+	for i, replica := range ofEndedSessions {
+		if !isReferenced[i] && !copyIsReferenced[replica.Span.Extent] {
+			orphans = append(orphans, replica.Span)
 		}
 	}
 	return orphans, nil
@@ -236,9 +236,9 @@ func findInAllMaps(v *meta.StateView, found map[blockstore.ID]bool) error {
 	for done := !shared || len(found) == 0; !done && err == nil; {
 		var list []meta.InodeExtentPair
 		list, pos, done, err = v.Replicas(cluster.PeerID{}, pos, WalkStep)
-		for _, k := range list {
-			if _, asked := found[k.Extent.Span.Extent]; asked {
-				found[k.Extent.Span.Extent] = true
+		for _, piece := range list {
+			if _, wanted := found[piece.Extent.Span.Extent]; wanted {
+				found[piece.Extent.Span.Extent] = true
 			}
 		}
 	}
@@ -252,8 +252,8 @@ func AreReferenced(v *meta.StateView, list []pool.OrphanReplica) ([]bool, error)
 	replaced := map[uint64]map[blockstore.ID]bool{} // by file, extents that unsynced commits have replaced
 	// By file, extents that were not found near their offset; true if found elsewhere.
 	displaced := map[uint64]map[blockstore.ID]bool{}
-	for i, x := range list {
-		ino := x.Note.Ino
+	for i, replica := range list {
+		ino := replica.Note.Ino
 		var err error
 		if replaced[ino] == nil {
 			replaced[ino], err = v.ReplacedExtents(meta.Ino(ino))
@@ -262,20 +262,20 @@ func AreReferenced(v *meta.StateView, list []pool.OrphanReplica) ([]bool, error)
 			}
 		}
 
-		if replaced[ino][x.Span.Extent] {
+		if replaced[ino][replica.Span.Extent] {
 			isReferenced[i] = true
 			continue
 		}
 
-		isReferenced[i], err = isNamedAtOffset(v, x)
+		isReferenced[i], err = isReferencedAtOffset(v, replica)
 		if err != nil {
 			return nil, err
 		}
 		if !isReferenced[i] {
-			if displaced[x.Note.Ino] == nil {
-				displaced[x.Note.Ino] = map[blockstore.ID]bool{}
+			if displaced[replica.Note.Ino] == nil {
+				displaced[replica.Note.Ino] = map[blockstore.ID]bool{}
 			}
-			displaced[x.Note.Ino][x.Span.Extent] = false
+			displaced[replica.Note.Ino][replica.Span.Extent] = false
 		}
 	}
 
@@ -285,33 +285,33 @@ func AreReferenced(v *meta.StateView, list []pool.OrphanReplica) ([]bool, error)
 		}
 	}
 
-	for i, x := range list {
-		isReferenced[i] = isReferenced[i] || displaced[x.Note.Ino][x.Span.Extent]
+	for i, replica := range list {
+		isReferenced[i] = isReferenced[i] || displaced[replica.Note.Ino][replica.Span.Extent]
 	}
 	return isReferenced, nil
 }
 
 // isNamedAtOffset reports whether x is shared, or named at the offset that it was written for, as it almost always is.
 // This check is fast.
-func isNamedAtOffset(v *meta.StateView, x pool.OrphanReplica) (bool, error) {
-	if shared, err := v.Shared(x.Span.Extent); err != nil || len(shared) > 0 {
+func isReferencedAtOffset(v *meta.StateView, replica pool.OrphanReplica) (bool, error) {
+	if shared, err := v.Shared(replica.Span.Extent); err != nil || len(shared) > 0 {
 		return true, err // other files share it
 	}
-	if _, is, err := v.Stripe(x.Span.Extent); err != nil || is {
+	if _, isShard, err := v.Stripe(replica.Span.Extent); err != nil || isShard {
 		return true, err
 	}
 
 	// The map hides the records beyond a truncation, but a snapshot may still see them. Trim frees or shares them.
-	if pending, err := v.TrimPending(meta.Ino(x.Note.Ino)-1, 1); err != nil ||
-		slices.Contains(pending, meta.Ino(x.Note.Ino)) {
+	if pending, err := v.TrimPending(meta.Ino(replica.Note.Ino)-1, 1); err != nil ||
+		slices.Contains(pending, meta.Ino(replica.Note.Ino)) {
 		return true, err
 	}
 
-	m, err := v.Extents(meta.Ino(x.Note.Ino), x.Note.Off&^blockstore.FlagScattered, x.Span.Bytes())
+	m, err := v.Extents(meta.Ino(replica.Note.Ino), replica.Note.Off&^blockstore.FlagScattered, replica.Span.Bytes())
 	if errors.Is(err, fault.NotExist) {
 		return false, nil
 	}
-	return slices.ContainsFunc(m, func(e extent.Extent) bool { return e.Span.Extent == x.Span.Extent }), err
+	return slices.ContainsFunc(m, func(e extent.Extent) bool { return e.Span.Extent == replica.Span.Extent }), err
 }
 
 const mapStep = 4096 // records of a file's map per read
@@ -327,7 +327,7 @@ func findInMap(v *meta.StateView, ino meta.Ino, found map[blockstore.ID]bool) er
 			return err
 		}
 		for _, e := range m {
-			if _, asked := found[e.Span.Extent]; asked {
+			if _, wanted := found[e.Span.Extent]; wanted {
 				found[e.Span.Extent] = true
 			}
 		}
