@@ -9,7 +9,7 @@ import (
 	"dfs/net/clock"
 )
 
-// backlinksJob lets the files of an updated cluster find their names.
+// backlinksJob adds backlinks (from an inode to its names) to files created by releases that had none.
 func (j *Jobs) backlinksJob() job.Job {
 	return job.Job{
 		Name:     "backlinks",
@@ -33,7 +33,7 @@ func (j *Jobs) addBacklinks(ctx context.Context) (job.StepResult, error) {
 		var r meta.Result
 		r, err = j.repairer.opts.Propose(ctx, meta.AddBacklinks{})
 		if done = !r.More; !done {
-			clock.Sleep(ctx, time.Since(began)) // programs get half of the log's time
+			clock.Sleep(ctx, time.Since(began)) // leave half of the log's throughput to applications
 		}
 	}
 	if err != nil {

@@ -12,13 +12,14 @@ import (
 	"dfs/net/fault"
 )
 
-// At most inFlightPiecesMax pieces are proposed at once, in one op or in several that share the syncs of the log. A
-// lease waits until they are applied.
+// inFlightPiecesMax bounds the pieces in outstanding proposals, because lease renewals queue behind them in the log.
 const inFlightPiecesMax = 256
 
-// proposeInBatches changes many pieces with few ops, and returns the result for each piece. propose is called
-// concurrently, each time for pieces[first:end], which are ascending pieces of one file. The pieces of a refused batch
-// are proposed one by one. Those of a batch with an unknown outcome are not, because their refusal would prove nothing.
+// proposeInBatches updates many pieces with few ops, and returns one error per piece. It calls propose concurrently for
+// batches pieces[first:end], each from a single file and in ascending order.
+//
+// A rejected batch is retried piece by piece. A batch with an unknown outcome is not: if it was applied, the retries
+// would be rejected too, and would look like failures.
 func proposeInBatches(pieces []meta.InodeExtentPair, propose func(first, end int) error) []error {
 	errs := make([]error, len(pieces))
 	var ops sync.WaitGroup
@@ -41,7 +42,7 @@ func proposeInBatches(pieces []meta.InodeExtentPair, propose func(first, end int
 		ops.Go(func() {
 			err := propose(first, end)
 
-			// One changed piece makes the log refuse the whole batch, so the others get an op each.
+			// A single stale piece fails the whole batch, so retry each in its own op.
 			retrySingly := end-first > 1 && (isRefusal(err) || errors.Is(err, fault.TooBig))
 			for i := first; i < end; i++ {
 				if retrySingly {
@@ -57,11 +58,11 @@ func proposeInBatches(pieces []meta.InodeExtentPair, propose func(first, end int
 	return errs
 }
 
-// isRefusal reports whether err says that the log has not replaced any extents, and never will.
+// isRefusal reports whether err proves that the op was not applied, and never will be.
 func isRefusal(err error) bool { return errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) }
 
-// CommitAll proposes the changes of the plans that have not failed, and sets their Err. The new copies must be on disk,
-// and the Gate must have passed those that are given up.
+// CommitAll commits all plans that have not failed, and sets their Err. The caller must have synced the new replicas,
+// and run the drop check for any replicas that the plans free.
 func (rp *Repairer) CommitAll(ctx context.Context, plans []*CopyPlan) {
 	var single []*CopyPlan
 	bySession := map[uint64][]*CopyPlan{}
@@ -81,7 +82,7 @@ func (rp *Repairer) CommitAll(ctx context.Context, plans []*CopyPlan) {
 	}
 }
 
-// commitInBatches is CommitAll for plans of one session, each of which replaces its record by one other.
+// commitInBatches commits plans that belong to one session and replace one record with one record each.
 func (rp *Repairer) commitInBatches(ctx context.Context, plans []*CopyPlan) {
 	slices.SortStableFunc(plans, func(a, b *CopyPlan) int {
 		return cmp.Or(cmp.Compare(a.Ino, b.Ino), cmp.Compare(a.Extent.Off, b.Extent.Off))
@@ -103,7 +104,7 @@ func (rp *Repairer) commitInBatches(ctx context.Context, plans []*CopyPlan) {
 			return err
 		}
 
-		// A refusal discards nothing here, because each plan gets another try.
+		// Do not discard the new extents on a rejection: each plan is retried individually.
 		return rp.proposeWritten(ctx, batch[0].Session, replacementOf(batch...))
 	})
 	for i, err := range errs {
@@ -111,7 +112,7 @@ func (rp *Repairer) commitInBatches(ctx context.Context, plans []*CopyPlan) {
 	}
 }
 
-// replacementOf returns the op for ascending plans of one file.
+// replacementOf returns the op that commits the plans, which must be for one file and in ascending order.
 func replacementOf(plans ...*CopyPlan) meta.ReplaceExtents {
 	op := meta.ReplaceExtents{Ino: plans[0].Ino}
 	for _, p := range plans {

@@ -89,7 +89,7 @@ func TestOneBadBlockAmongManyKeepsOnlyItsDrainedCopy(t *testing.T) {
 	}
 }
 
-// discardRecorder notes the extents that the repair discards.
+// discardRecorder records the extents that repair discards.
 type discardRecorder struct {
 	repair.BlockDataPlane
 	mu        sync.Mutex
@@ -102,8 +102,8 @@ func (d *discardRecorder) DeleteLater(s blockstore.Span, _ ...cluster.PeerID) {
 	d.discarded = append(d.discarded, s.Extent)
 }
 
-// piecesRig has a file with pieces of one extent that lack a copy. The repair must write them anew, and so has
-// something to discard.
+// piecesRig has a file with under-replicated pieces of one extent. Repair must rewrite them, so a failed commit leaves
+// new extents to discard.
 type piecesRig struct {
 	*repairRig
 	ino      meta.Ino

@@ -13,8 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-// Files that share blocks are repaired jointly. The second file names the new replicas of the first, and no bytes are
-// copied for it.
+// Clones are repaired together: the second file reuses the new replicas of the first, and no data is copied for it.
 func TestRepairKeepsClonesSharingTheirExtent(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 1)

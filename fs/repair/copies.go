@@ -16,22 +16,23 @@ import (
 )
 
 const (
-	WalkStep     = 4096      // records per view
-	BatchExtents = WalkStep  // maximum extents that are copied before their peers are synced once
-	BatchBytes   = 128 << 20 // maximum bytes of those extents
-	parallelMax  = 4         // maximum concurrent pieces of work that may take 4 MiB each
+	WalkStep     = 4096      // records scanned per view
+	BatchExtents = WalkStep  // maximum extents copied between two syncs
+	BatchBytes   = 128 << 20 // maximum bytes copied between two syncs
+	parallelMax  = 4         // maximum concurrent tasks that buffer up to 4 MiB each
 	copiesMax    = 64        // maximum concurrent copies
-	copyBytesMax = 16 << 20  // maximum bytes of those copies
+	copyBytesMax = 16 << 20  // maximum bytes in concurrent copies
 
-	// Receivers read their copies by themselves, so a larger cluster repairs more at once.
-	peersPerCopyBudget = 4 // each group of peersPerCopyBudget peers allows another copyBytesMax
+	// Receivers pull their data directly from the holders, so concurrency grows with the cluster.
+	peersPerCopyBudget = 4 // peers per additional copyBytesMax
 	copyBudgetsMax     = 8 // the highest multiple of copyBytesMax
 )
 
-// RestoreCopies makes the missing copies of extents if a peer is available, and relieves crowded ones (spread.go). It
-// returns how many extents it has restored, and how many it could not. It walks over all extents once for each degree
-// of danger, the most endangered first. If another failure leaves extents in more danger meanwhile, it begins again.
-// Pieces that must cross the line to a far peer come last.
+// RestoreCopies re-replicates under-replicated extents, and spreads crowded ones (see spread.go). It returns how many
+// extents it restored, and how many remain.
+//
+// It scans all extents once per loss margin, starting with those closest to data loss, and starts over if a new failure
+// lowers the smallest margin. Pieces that must be resent to an off-site peer come last.
 func (rp *Repairer) RestoreCopies(ctx context.Context) (restored, remaining int, err error) {
 	for again := true; again && err == nil; {
 		var margins []int
@@ -41,7 +42,7 @@ func (rp *Repairer) RestoreCopies(ctx context.Context) (restored, remaining int,
 
 		round := repairRound{Repairer: rp, startMargins: margins}
 
-		// The most endangered extents get walks of their own. The last walk takes all that are left.
+		// Each lower margin gets a scan of its own. The final scan takes everything that is left.
 		for i := 0; i < len(margins)-1 && !round.riskIncreased && err == nil; i++ {
 			_, err = round.walk(ctx, margins[i])
 		}
@@ -63,8 +64,8 @@ func (rp *Repairer) RestoreCopies(ctx context.Context) (restored, remaining int,
 	return restored, remaining, err
 }
 
-// lossMargins returns how many more replicas or shards the extents below their target can lose, the lowest number
-// first.
+// lossMargins returns the loss margins of the under-replicated extents in ascending order. A loss margin is the number
+// of additional replicas or shards that an extent can lose and still be read.
 func (rp *Repairer) lossMargins() ([]int, error) {
 	v, err := rp.opts.View()
 	if err != nil {
@@ -78,16 +79,15 @@ func (rp *Repairer) lossMargins() ([]int, error) {
 // repairRound is one round of RestoreCopies.
 type repairRound struct {
 	*Repairer
-	startMargins  []int // lossMargins at its beginning
+	startMargins  []int // lossMargins when the round began
 	restoredCount int
-	riskIncreased bool // some extents are in more danger than any was at its beginning
+	riskIncreased bool // the smallest loss margin has dropped since then
 
-	postponedOffsite bool // a plan has failed with errNeedsFarCopy
-	includeOffsite   bool // this walk carries such plans out
+	postponedOffsite bool // a plan failed with errNeedsOffsiteCopy
+	includeOffsite   bool // the current scan executes such plans
 }
 
-// walk repairs the extents that can lose at most lossMargin replicas or shards. It ends early if it sets
-// r.dangerIncreased.
+// walk repairs the extents whose loss margin is at most lossMargin. It stops early if it sets r.riskIncreased.
 func (r *repairRound) walk(ctx context.Context, lossMargin int) (remaining int, err error) {
 	var pos meta.ExtentScanCursor
 	for done := false; !done; {
@@ -99,7 +99,7 @@ func (r *repairRound) walk(ctx context.Context, lossMargin int) (remaining int, 
 		for len(plans) > 0 && ctx.Err() == nil {
 			n := BatchSize(plans)
 			if r.includeOffsite {
-				n = min(n, parallelMax) // so that it soon notices a greater danger
+				n = min(n, parallelMax) // small batches, to notice a new failure soon
 			}
 			for i := range n {
 				plans[i].postponeOffsite = !r.includeOffsite
@@ -126,7 +126,7 @@ func (r *repairRound) walk(ctx context.Context, lossMargin int) (remaining int, 
 	return remaining, nil
 }
 
-// nextPlans returns the next extents with missing copies that survive the loss of at most lossMargin replicas.
+// nextPlans returns plans for the next page of repairable extents whose loss margin is at most lossMargin.
 func (rp *Repairer) nextPlans(
 	pos meta.ExtentScanCursor, lossMargin int,
 ) ([]CopyPlan, meta.ExtentScanCursor, bool, error) {
@@ -146,14 +146,14 @@ func (rp *Repairer) nextPlans(
 	return plans, next, done, err
 }
 
-// plansFor returns the plans for extents of v, which are in the order of the maps.
+// plansFor returns a plan for each record. The records must come from v, in map order.
 func (rp *Repairer) plansFor(v *meta.StateView, records []meta.UnderReplicated) (_ []CopyPlan, err error) {
 	plans := make([]CopyPlan, len(records))
 	byID := map[blockstore.ID][]*CopyPlan{}
 	var counts PieceCountsByExtent
 	for i, s := range records {
 		plans[i].UnderReplicated = s
-		if s.Ino != meta.Striped { // the map always has the whole shard
+		if s.Ino != meta.Striped { // shards are always whole
 			plans[i].PieceCount, err = counts.Count(v, s)
 			if err != nil {
 				return nil, err
@@ -168,8 +168,8 @@ func (rp *Repairer) plansFor(v *meta.StateView, records []meta.UnderReplicated) 
 		plans[i].hasDeadHolder = anyDead(&members, plans[i].Extent.Location.Peers)
 	}
 	for _, m := range members.Peers {
-		// An absent peer has the most to delete, and cannot receive a copy. It is left out even if it comes back before
-		// the copies are made.
+		// Exclude dead peers without reading their pending deletes, which can be very many. They stay excluded even if
+		// they return before the copies are made.
 		if m.Seen == cluster.Dead {
 			deadPeers = append(deadPeers, m.ID)
 		} else if err := FindPendingDeleters(v, m.ID, byID); err != nil {
@@ -183,7 +183,7 @@ func (rp *Repairer) plansFor(v *meta.StateView, records []meta.UnderReplicated) 
 	return plans, nil
 }
 
-// RestoreBatch copies a batch of extents, syncs the peers that received copies, and commits the successful ones.
+// RestoreBatch copies a batch of extents, syncs the receivers, and commits the plans that succeeded.
 func (rp *Repairer) RestoreBatch(ctx context.Context, plans []CopyPlan) (restored int) {
 	restartMark := rp.opts.Pool.RestartMark()
 	copyBudgets := int64(min(max(len(rp.opts.Members().Peers)/peersPerCopyBudget, 1), copyBudgetsMax))
@@ -198,7 +198,7 @@ func (rp *Repairer) RestoreBatch(ctx context.Context, plans []CopyPlan) (restore
 		}
 	})
 
-	// The new copies must be on disk before a map names them.
+	// New replicas must be durable before the metadata refers to them.
 	rp.failUnsynced(plans, rp.Sync(ctx, plans, restartMark))
 	rp.checkReplacements(ctx, plans)
 	rp.CommitAll(ctx, PointersTo(plans))
@@ -215,8 +215,8 @@ func (rp *Repairer) RestoreBatch(ctx context.Context, plans []CopyPlan) (restore
 	return restored
 }
 
-// checkReplacements asks the Gate about the plans whose commits free copies: shards that move, and pieces that were
-// written anew.
+// checkReplacements runs the drop check for the plans that free replicas when committed: moved shards and rewritten
+// pieces.
 func (rp *Repairer) checkReplacements(ctx context.Context, plans []CopyPlan) {
 	rp.CheckDrops(ctx, len(plans), func(i int) (p *CopyPlan, list []*DropRequest) {
 		if p = &plans[i]; p.Ino == meta.Striped {
@@ -226,8 +226,8 @@ func (rp *Repairer) checkReplacements(ctx context.Context, plans []CopyPlan) {
 	})
 }
 
-// copyReplicas makes the missing replicas of plan on peers that the file's layout selects. One new replica counts as a
-// success.
+// copyReplicas creates the missing replicas of plan on peers chosen by the file's layout. It succeeds if it creates at
+// least one.
 func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, targets *shardTargets) error {
 	if plan.Ino == meta.Striped {
 		return rp.copyShard(ctx, plan, targets)
@@ -245,7 +245,7 @@ func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, targets *s
 
 	owner := blockstore.ExtentOwner{Ino: uint64(plan.Ino), Off: plan.Extent.Off, Time: int64(file.Mtime)}
 	e := plan.Extent
-	if e.Location.IsStriped() { // there are too few peers for its stripe
+	if e.Location.IsStriped() { // too few peers are left for the stripe, so convert it to replicas
 		return rp.rewritePiece(ctx, plan, owner, file)
 	}
 
@@ -265,7 +265,7 @@ func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, targets *s
 		return rp.copyOffsiteReplica(ctx, plan, owner, file, shared)
 	}
 
-	plan.Goal.Zones = file.Layout.Goal().Zones // the record may not have followed the layout yet
+	plan.Goal.Zones = file.Layout.Goal().Zones // the record may predate a layout change
 	if err := rp.excludeUnhelpfulPeers(plan); err != nil {
 		return err
 	}
@@ -275,15 +275,14 @@ func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, targets *s
 	missing := plan.missingReplicas() - len(plan.NewHolders)
 	coversExtent := plan.CoversExtent(shared)
 
-	// A store accepts only whole extents, so a piece of one is written as a new extent.
+	// Stores accept only whole extents, so a partial extent is rewritten as a new one.
 	if !coversExtent && len(plan.NewHolders) == 0 {
 		return rp.rewritePiece(ctx, plan, owner, file)
 	}
 
 	var picked []cluster.PeerID
 	if coversExtent && missing > 0 {
-		// Leave out peers that have, or had, a part of the extent for other files, because a store accepts an extent
-		// only once.
+		// A store accepts each extent only once, so exclude peers that hold or held part of it for other files.
 		picked, _, err = policy.Pick(rp.targetMembers(plan), missing, e.Span.Count,
 			slices.Concat(holders, PeersOf(shared), plan.PendingDeleters, plan.unhelpfulPeers))
 		switch {
@@ -304,8 +303,8 @@ func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, targets *s
 		}
 	}
 
-	if len(plan.NewHolders) == 0 { // err has the reason
-		if errors.Is(err, fault.Exist) { // an earlier try has left more of the extent there than the map shows
+	if len(plan.NewHolders) == 0 { // every copy failed
+		if errors.Is(err, fault.Exist) { // an earlier attempt left a longer copy on the receiver
 			return rp.rewritePiece(ctx, plan, owner, file)
 		}
 		return err
@@ -314,7 +313,7 @@ func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, targets *s
 	return nil
 }
 
-// addNewHolders sets p.Next to the old extent with its new replicas.
+// addHoldersToRecord sets p.NewExtents to the old record plus p.NewHolders, without any removed peers.
 func (rp *Repairer) addHoldersToRecord(p *CopyPlan) {
 	e := p.Extent
 	members := rp.opts.Members()
@@ -323,8 +322,8 @@ func (rp *Repairer) addHoldersToRecord(p *CopyPlan) {
 	p.NewExtents = []extent.Extent{e}
 }
 
-// sharingPeers returns peers that already hold the whole extent for another file. Their replicas only need to be added
-// to the layout.
+// sharingPeers picks peers that already store the piece for another file. They can become holders without copying any
+// data.
 func (rp *Repairer) sharingPeers(policy placement.Policy, p *CopyPlan, shared []meta.PeerBlocks) []cluster.PeerID {
 	run := blockset.Run{First: p.Extent.Span.First, End: p.Extent.Span.First + p.Extent.Span.Count}
 	members := rp.targetMembers(p)
@@ -349,7 +348,7 @@ func (rp *Repairer) sharingPeers(policy placement.Policy, p *CopyPlan, shared []
 	return picked
 }
 
-// rewritePiece writes a piece of an extent as new extents.
+// rewritePiece reads a piece and writes it as new extents with the file's layout.
 func (rp *Repairer) rewritePiece(
 	ctx context.Context, plan *CopyPlan, owner blockstore.ExtentOwner, file meta.Inode,
 ) error {
@@ -376,7 +375,7 @@ func (rp *Repairer) rewritePiece(
 		plan.offsiteHolders = checker.FarAmong(file.Layout.Goal(), e.Location.Far)
 		if plan.Repairable {
 			err = rp.filterOffsiteHolders(plan, rp.targetMembers(plan))
-		} else { // only its layout has changed
+		} else { // the stripe is healthy, and only its layout has changed
 			err = rp.checkOffsiteSpace(plan.offsiteHolders, e.Span.Count)
 		}
 		if err != nil {
@@ -395,7 +394,7 @@ func (rp *Repairer) rewritePiece(
 	var lost blockset.Set
 	err := rp.opts.Pool.Read(ctx, e.Span, e.Location, data)
 
-	// If a stripe has lost blocks for good, its other blocks are still saved.
+	// If some blocks of a stripe are permanently lost, save the rest.
 	if rp.mayBeDataLoss(e, err) && e.Location.IsStriped() {
 		lost, err = rp.opts.DropCheck.readSurvivingBlocks(ctx, e, data)
 	}
@@ -418,7 +417,8 @@ func (rp *Repairer) rewritePiece(
 	return nil
 }
 
-// checkRewrite returns an error unless new extents could be safer than the replicated piece of p. It sets p.farHolders.
+// checkRewrite returns an error if rewriting the replicated piece of p cannot improve its redundancy. It also sets
+// p.offsiteHolders.
 func (rp *Repairer) checkRewrite(p *CopyPlan, layout placement.Layout) error {
 	members := rp.targetMembers(p)
 	holders := p.Extent.Location.Peers
@@ -434,16 +434,16 @@ func (rp *Repairer) checkRewrite(p *CopyPlan, layout placement.Layout) error {
 	}
 	if _, _, err := rp.opts.PolicyFor(layout, holders).Pick(members, 1, blocks,
 		slices.Concat(holders, p.unhelpfulPeers)); err != nil {
-		return err // there are only the peers that have it
+		return err // no peer is available besides the current holders
 	}
 	return rp.filterOffsiteHolders(p, members)
 }
 
-// skipFarPeers takes the peers out of p.farHolders for which no repair waits. It returns an error if p must wait for
-// the others.
+// filterOffsiteHolders removes dead, draining and full peers from p.offsiteHolders. It returns an error if p cannot be
+// sent to the remaining ones now.
 func (rp *Repairer) filterOffsiteHolders(p *CopyPlan, members cluster.View) error {
 	p.offsiteHolders = slices.DeleteFunc(p.offsiteHolders, func(id cluster.PeerID) bool {
-		peer := members.Find(id) // a full one would keep the near peers from their replicas for ever
+		peer := members.Find(id) // waiting for a full peer would block on-site repair forever
 		return !peer.Counts() || (peer.Available() && placement.LacksRoom(peer, p.Extent.Span.Bytes()))
 	})
 	if p.postponeOffsite && len(p.offsiteHolders) > 0 {
@@ -452,7 +452,7 @@ func (rp *Repairer) filterOffsiteHolders(p *CopyPlan, members cluster.View) erro
 	return rp.checkOffsiteSpace(p.offsiteHolders, p.Extent.Span.Count)
 }
 
-// writePart writes the bytes at owner.Off as new extents, and adds these to p.
+// writePart writes data as new extents at file offset owner.Off, and adds them to p.
 func (rp *Repairer) writePart(
 	ctx context.Context, p *CopyPlan, data []byte, tail uint16, owner blockstore.ExtentOwner, file meta.Inode,
 ) error {
@@ -478,8 +478,8 @@ func (rp *Repairer) writePart(
 	return nil
 }
 
-// targetMembers returns the members that may take p's missing copies. A repair around a dead member leaves a tenth of
-// each free.
+// targetMembers returns the members that can receive replicas for p. When a dead member's replica is being replaced,
+// each receiver keeps 10% of its capacity free.
 func (rp *Repairer) targetMembers(p *CopyPlan) cluster.View {
 	if !p.hasDeadHolder {
 		return rp.opts.Members()
@@ -487,7 +487,7 @@ func (rp *Repairer) targetMembers(p *CopyPlan) cluster.View {
 	return placement.WithFreeReserve(rp.opts.Members())
 }
 
-// DrainedPeers returns the members that are being emptied, or are to stay empty.
+// DrainedPeers returns the members that are being drained or must stay empty.
 func DrainedPeers(v cluster.View) (ids []cluster.PeerID) {
 	for _, p := range v.Peers {
 		if p.Drains() {

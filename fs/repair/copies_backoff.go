@@ -12,18 +12,18 @@ import (
 )
 
 const (
-	fullPauseRatio = 50 // the pause after a walk that found no room, as a multiple of its duration
+	fullPauseRatio = 50 // backoff after a scan that found no free space, as a multiple of its duration
 	fullPauseMax   = 6 * time.Hour
 )
 
-// noRoomBackoff is the result of a walk that made no copy, because all peers that could take one were full.
+// noSpaceBackoff records a repair scan that copied nothing because all candidate peers were full.
 type noSpaceBackoff struct {
-	freeBytes int64 // see roomForCopies
+	freeBytes int64 // result of freeSpaceForCopies before the scan
 	retryAt   time.Time
 }
 
-// restoreUnlessFull is restoreCopies, but repeats a useless walk only seldom, or when there is more room. A walk over 8
-// TB takes minutes, and a home may wait days for its new disk.
+// restoreUnlessFull calls restoreCopies, but backs off while all peers are full, until free space grows. Scanning 8 TB
+// takes minutes, and a replacement disk may take days to arrive.
 func (j *Jobs) restoreUnlessFull(ctx context.Context) (restored, remaining int, err error) {
 	began := time.Now()
 	free, freeErr := j.repairer.freeSpaceForCopies()
@@ -33,15 +33,15 @@ func (j *Jobs) restoreUnlessFull(ctx context.Context) (restored, remaining int, 
 	restored, remaining, err = j.restoreCopies(ctx)
 	j.noSpace = noSpaceBackoff{}
 
-	// The walk was useless if it made no copy, and no peer has room for a full extent.
+	// Back off if nothing was copied and no peer has space for a full-size extent.
 	if restored == 0 && cmp.Or(freeErr, err) == nil && free < blockstore.MaxBlocks*blockstore.Size {
 		j.noSpace = noSpaceBackoff{free, time.Now().Add(min(fullPauseRatio*time.Since(began), fullPauseMax))}
 	}
 	return restored, remaining, err
 }
 
-// roomForCopies returns the most room that a present peer has for any of the missing copies. It reads only the
-// histogram.
+// freeSpaceForCopies returns the largest free space, in bytes, among the available peers that could receive a missing
+// replica. It reads only the redundancy histogram, not the maps.
 func (rp *Repairer) freeSpaceForCopies() (largest int64, err error) {
 	v, err := rp.opts.View()
 	if err != nil {
@@ -63,7 +63,7 @@ func (rp *Repairer) freeSpaceForCopies() (largest int64, err error) {
 	return largest, nil
 }
 
-// anyDead reports whether one of the peers stores data, and is away beyond its grace time.
+// anyDead reports whether any of the peers is a storage peer that has been offline beyond its grace period.
 func anyDead(members *cluster.View, peers []cluster.PeerID) bool {
 	return slices.ContainsFunc(peers, func(id cluster.PeerID) bool {
 		m := members.Find(id)

@@ -141,7 +141,7 @@ func TestRepairCopiesMostEndangeredExtentFirst(t *testing.T) {
 	}
 }
 
-// A second member dies during a repair. The extent that has one copy left does not wait for the rest of the walk.
+// A second member dies during a repair. The extent with one replica left is repaired ahead of the rest of the scan.
 func TestSecondFailureReordersRunningRepair(t *testing.T) {
 	r := newRig(t, 6)
 	setPresentPeers := func(peers ...int) {

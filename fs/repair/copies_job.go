@@ -9,7 +9,7 @@ import (
 	"dfs/net/cluster"
 )
 
-// copiesJob makes missing copies.
+// copiesJob restores missing replicas and shards.
 func (j *Jobs) copiesJob() job.Job {
 	return job.Job{
 		Name:     "missing copies",
@@ -21,10 +21,10 @@ func (j *Jobs) copiesJob() job.Job {
 	}
 }
 
-// IsCopying reports whether this peer is making missing copies.
+// IsCopying reports whether this peer is currently restoring missing replicas.
 func (j *Jobs) IsCopying() bool { return j.isCopying.Load() }
 
-// RepairDue reports whether copies are missing that can be made. Other work waits for them.
+// RepairDue reports whether there is repair work that can make progress. Other background jobs yield to it.
 func (j *Jobs) RepairDue() bool { return j.hooks.Safety().Repairable.Extents > 0 && !j.isStuck.Load() }
 
 func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
@@ -36,7 +36,7 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
 	defer j.isCopying.Store(false)
 	began := time.Now()
 	restored, remaining, err := j.restoreUnlessFull(ctx)
-	if restored == 0 && ctx.Err() != nil { // an interrupted walk does not show that the repair is stuck
+	if restored == 0 && ctx.Err() != nil { // an interrupted scan does not mean that the repair is stuck
 		return job.More, nil
 	}
 
@@ -59,9 +59,9 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
 	return job.More, nil
 }
 
-// restoreCopies is Repairer.RestoreCopies, repeated once if the pool has noticed a restart of a store meanwhile. New
-// copies on that store were not counted, even if the restart came long before them. Such a failure does not mean that
-// the repair is stuck.
+// restoreCopies calls Repairer.RestoreCopies, and retries once if the pool noticed a store restart during the call.
+// Copies to that store were treated as failed, even if it restarted long before, and that must not count as a stuck
+// repair.
 func (j *Jobs) restoreCopies(ctx context.Context) (restored, remaining int, err error) {
 	restartMark := j.repairer.opts.Pool.RestartMark()
 	restarted := func(p cluster.Peer) bool { return j.repairer.opts.Pool.RestartedSince(p.ID, restartMark) }
@@ -73,7 +73,7 @@ func (j *Jobs) restoreCopies(ctx context.Context) (restored, remaining int, err 
 	return restored + more, remaining, err
 }
 
-// reportStuck records an event for a repair that cannot go on.
+// reportStuck emits the "repair stuck" event if any data is under-replicated.
 func (j *Jobs) reportStuck() {
 	if below := j.hooks.Safety().Below.Bytes(); below > 0 {
 		j.reportedStuck.Store(true)
@@ -83,8 +83,8 @@ func (j *Jobs) reportStuck() {
 	}
 }
 
-// reportEnd records an event when a repair by this peer has ended. A stuck one can also end without a new copy, as when
-// its files are deleted.
+// reportEnd emits an event when a repair run by this peer ends. A stuck repair can also end without any copying, for
+// example when its files are deleted.
 func (j *Jobs) reportEnd(ctx context.Context) (job.StepResult, error) {
 	members := j.hooks.Roster().Peers
 	j.mu.Lock()
@@ -106,20 +106,20 @@ func (j *Jobs) reportEnd(ctx context.Context) (job.StepResult, error) {
 	return job.Done, nil
 }
 
-// repairEpisode notices the end of a repair that was needed because a member died, is drained or was removed. Copies
-// that a short absence has left missing are not worth an event. Every peer keeps track, because any may lead at the
-// end.
+// repairEpisode tracks a repair caused by a dead, drained or removed member, so that its end can be reported. Repairs
+// after a short outage produce no event. Every peer tracks this, because any of them may be the leader when the repair
+// ends.
 type repairEpisode struct {
 	countedMembers map[cluster.PeerID]bool // members at the last poll, and whether their replicas counted
 	isActive       bool
-	copiedExtents  int // extents that this peer has restored since no copy was missing
-	idleWalks      int // walks in a row that restored nothing
+	copiedExtents  int // extents restored by this peer since redundancy was last complete
+	idleWalks      int // consecutive scans that restored nothing
 }
 
-// idleWalksMax is the number of useless walks after which a repair counts as stuck, and not only as disturbed.
+// idleWalksMax is the number of consecutive scans without progress after which a repair counts as stuck.
 const idleWalksMax = 3
 
-// recordWalk takes the result of a walk. It returns true once when a repair gets stuck.
+// recordWalk records the result of a scan. It returns true once, when the repair becomes stuck.
 func (r *repairEpisode) recordWalk(restored int) (stuck bool) {
 	r.copiedExtents += restored
 	r.idleWalks++
@@ -129,8 +129,8 @@ func (r *repairEpisode) recordWalk(restored int) (stuck bool) {
 	return r.idleWalks == idleWalksMax
 }
 
-// pollEnd takes the members, and a function that reports whether all copies exist. At the end of a repair it returns
-// how many extents this peer has copied for it, otherwise 0.
+// pollEnd updates the episode from the current members. complete reports whether all repairable data is repaired. If a
+// repair has just ended, pollEnd returns the number of extents that this peer copied for it, and otherwise 0.
 func (r *repairEpisode) pollEnd(members []cluster.Peer, complete func() bool) (copied int) {
 	current := make(map[cluster.PeerID]bool, len(members))
 	for i := range members {

@@ -56,8 +56,7 @@ func TestRepairRestoresSecondCopy(t *testing.T) {
 	}
 }
 
-// Many small extents are copied at once, with one sync for all of them. Of large extents only so many are copied that
-// they fit into memory.
+// Small extents are copied concurrently, with one sync for all. Large extents are limited by the memory budget.
 func TestRepairCopiesExtentsInBoundedBatches(t *testing.T) {
 	for _, tc := range []struct{ extents, blocks, wantParallel int }{{100, 1, 64}, {6, blockstore.MaxBlocks, 4}} {
 		clocktest.Run(t, func(t *testing.T) {
@@ -92,7 +91,7 @@ func TestRepairCopiesExtentsInBoundedBatches(t *testing.T) {
 	}
 }
 
-// A new copy is on its peer's disk before the map names it.
+// A new replica is durable before the map refers to it.
 func TestRepairSyncsBeforeItCommits(t *testing.T) {
 	r, ino, data := newOneCopyRig(t, 4)
 	r.setAway(false, r.ids[1])
@@ -172,8 +171,7 @@ func TestRemovedMemberIsReplaced(t *testing.T) {
 	}
 }
 
-// Pieces that remain after overwriting are rewritten as new extents, because a copy of one piece would pass for the
-// whole extent.
+// Partly overwritten extents are rewritten, because a copy of one piece would be mistaken for the whole extent.
 func TestRepairRewritesPartialExtents(t *testing.T) {
 	r, ino, data := newOneCopyRig(t, 16)
 	copy(data[5*512:], testBlocks(4, 9))
@@ -204,8 +202,7 @@ func TestRepairRewritesPartialExtents(t *testing.T) {
 	r.checkStoresMatchMaps(ino)
 }
 
-// An open file may be delegated to its mount for as long as it is open. Its pieces must not stay at one copy for so
-// long.
+// An open file can stay delegated indefinitely. Repair must not wait for it to be closed.
 func TestRepairRewritesPartialExtentsOfOpenFile(t *testing.T) {
 	r := newRig(t, 2)
 	ino := r.createOpenFile("f", twoCopies)
@@ -261,7 +258,7 @@ func TestRepairKeepsTailOfTruncatedBlock(t *testing.T) {
 	}
 }
 
-// If a write comes between the copy and the commit, it wins. The useless copy is deleted.
+// A write between the copy and the commit wins, and the unused copy is deleted.
 func TestWriteDuringRepairLeavesNoOrphanedCopies(t *testing.T) {
 	for _, splitExtent := range []bool{false, true} {
 		clocktest.Run(t, func(t *testing.T) {
@@ -299,7 +296,7 @@ func TestWriteDuringRepairLeavesNoOrphanedCopies(t *testing.T) {
 	}
 }
 
-// If a rewrite finds no further peer, its new extent is deleted again.
+// If a rewrite gains no additional replica, its new extent is deleted.
 func TestUselessRewriteIsDeleted(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r, ino, data := newOneCopyRig(t, 8)

@@ -16,11 +16,11 @@ import (
 	"dfs/net/fault"
 )
 
-// Remains. An extent with a block that is bad everywhere cannot be copied as a whole. It would keep its peer from
-// leaving, and its other blocks from getting their copies. So the receiver stores what can still be read, and from then
-// on reports the rest as damaged, like the other holders.
+// An extent with a block that is bad on all holders cannot be copied in the normal way. That would block draining its
+// peers, and leave its intact blocks under-replicated. The receiver therefore stores the readable blocks, and reports
+// the rest as damaged, as the other holders do.
 
-// mayBeDamage reports whether a copy of e may have failed because of a bad block.
+// mayBeDataLoss reports whether err, from copying e, may mean that some of its blocks are lost.
 func (rp *Repairer) mayBeDataLoss(e extent.Extent, err error) bool {
 	switch {
 	case errors.Is(err, fault.Damaged), errors.Is(err, fault.Corrupt):
@@ -32,14 +32,15 @@ func (rp *Repairer) mayBeDataLoss(e extent.Extent, err error) bool {
 	return false
 }
 
-// withoutRemoved returns e without the peers that are no members any more, and the remaining peers. A read takes a
-// removed peer for an absent one, so it would never find that a block is lost.
+// withoutRemoved returns e without its removed peers, and the peers that remain. A read treats a removed peer as merely
+// offline, and so would never conclude that a block is lost.
 func withoutRemoved(e extent.Extent, members cluster.View) (extent.Extent, []cluster.PeerID) {
 	e.Location = withoutPeers(e.Location, func(id cluster.PeerID) bool { return members.Find(id) == nil })
 	return e, slices.DeleteFunc(slices.Clone(e.Location.Peers), cluster.PeerID.IsZero)
 }
 
-// copyReadableBlocks makes a peer store the readable blocks of p. It refuses if the others may only be out of reach.
+// copyReadableBlocks asks a peer to store the readable blocks of p. It fails if the other blocks might only be
+// temporarily unreachable.
 func (rp *Repairer) copyReadableBlocks(ctx context.Context, p *CopyPlan, to cluster.PeerID) error {
 	e, peers := withoutRemoved(p.Extent, rp.opts.Members())
 	hasHolder := slices.ContainsFunc(e.Holders(), func(id cluster.PeerID) bool { return !id.IsZero() })
@@ -52,7 +53,7 @@ func (rp *Repairer) copyReadableBlocks(ctx context.Context, p *CopyPlan, to clus
 	return rp.opts.DropCheck.Stores.Adopt(ctx, to, meta.InodeExtentPair{Ino: p.Ino, Extent: p.Extent})
 }
 
-// restoreDamagedPiece gives a damaged piece one more replica.
+// restoreDamagedPiece adds one replica of the readable blocks of a damaged piece.
 func (rp *Repairer) restoreDamagedPiece(ctx context.Context, p *CopyPlan) error {
 	v, err := rp.opts.View()
 	if err != nil {
@@ -83,7 +84,8 @@ func (rp *Repairer) restoreDamagedPiece(ctx context.Context, p *CopyPlan) error 
 	return err
 }
 
-// Adopt stores and syncs the blocks of a piece that its holders can still supply. It fails if one does not answer.
+// Adopt fetches the readable blocks of a damaged piece from its holders, and stores and syncs them. It fails if a
+// holder does not respond.
 func (rep *LocalReplicaRepairer) Adopt(ctx context.Context, piece meta.InodeExtentPair) error {
 	s := &suspectExtent{id: piece.Extent.Span.Extent, ino: piece.Ino}
 	pieces := []meta.InodeExtentPair{piece}
@@ -92,7 +94,7 @@ func (rep *LocalReplicaRepairer) Adopt(ctx context.Context, piece meta.InodeExte
 		return err
 	}
 	if l := piece.Extent.Location; health.Blocks == 0 && !l.IsSealed() && !l.IsStriped() {
-		health.Blocks = blockstore.MaxBlocks // the map does not have its length, and later pieces must fit
+		health.Blocks = blockstore.MaxBlocks // the length is unknown, so leave space for later pieces
 	}
 
 	fetched, _, err := rep.fetchBlocks(ctx, pieces, missingOrBadBlocks(pieces, health))
@@ -105,8 +107,9 @@ func (rep *LocalReplicaRepairer) Adopt(ctx context.Context, piece meta.InodeExte
 	return rep.Store.Sync(ctx)
 }
 
-// splitAtGaps divides a run that could not be read, at the gaps in the copies of l. A store refuses a whole read for
-// one missing block. Halving the run would take thousands of reads for each extent that is lost completely.
+// splitAtGaps splits an unreadable run at the boundaries of the gaps in each holder's copy, because a store fails a
+// whole read if one block is missing. Bisecting instead would take thousands of reads for each extent that is
+// completely lost.
 func (rep *LocalReplicaRepairer) splitAtGaps(
 	ctx context.Context, e extent.Extent, l placement.ExtentLocation, r blockset.Run,
 ) []blockset.Run {
@@ -124,14 +127,14 @@ func (rep *LocalReplicaRepairer) splitAtGaps(
 		if l.IsStriped() {
 			id = placement.ShardOf(id, i)
 		}
-		if good, err := rep.IntactBlocks(ctx, p, id); err == nil { // otherwise the next try asks again
+		if good, err := rep.IntactBlocks(ctx, p, id); err == nil { // on error, the next attempt asks again
 			gaps = append(gaps, meta.PeerBlocks{Peer: p, Blocks: blocksToFetch(whole.Minus(good), e)})
 		}
 	}
 	return splitByHolders(whole, gaps)
 }
 
-// fetchAroundGaps is fetchRun for copies that may have gaps.
+// fetchAroundGaps is like fetchRun, but also recovers blocks from replicas that have gaps.
 func (rep *LocalReplicaRepairer) fetchAroundGaps(
 	ctx context.Context, e extent.Extent, l placement.ExtentLocation, r blockset.Run, fetched *fetchedBlocks,
 ) (blockset.Set, error) {
@@ -150,8 +153,8 @@ func (rep *LocalReplicaRepairer) fetchAroundGaps(
 	return lostBlocks, err
 }
 
-// readSurvivingBlocks fills data with the readable blocks of a piece of a stripe, and returns the others. It fails
-// unless their loss is certain.
+// readSurvivingBlocks reads the recoverable blocks of a striped piece into data, and returns the lost ones. It fails
+// until their loss is confirmed.
 func (d *ReplicaDropSafetyCheck) readSurvivingBlocks(
 	ctx context.Context, e extent.Extent, data []byte,
 ) (lost blockset.Set, err error) {
@@ -161,7 +164,7 @@ func (d *ReplicaDropSafetyCheck) readSurvivingBlocks(
 		lost, err = d.readAroundDamage(ctx, e, data)
 	}
 
-	// A disk may have left during the read. Its blocks would then only seem lost.
+	// Check again: a disk that went offline during the read would make its blocks look lost.
 	if err == nil {
 		err = d.checkAllDisks(ctx, peers)
 	}
@@ -173,8 +176,8 @@ func (d *ReplicaDropSafetyCheck) readSurvivingBlocks(
 	return lost, err
 }
 
-// readAroundDamage reads e into data, in halves where it meets damage, and returns the unreadable blocks. Unlike
-// fetchRun it also tries each block if they are missing and not corrupt, because a shard may consist of remains.
+// readAroundDamage reads e into data, bisecting around damage, and returns the unreadable blocks. Unlike fetchRun, it
+// bisects for missing blocks as well as corrupt ones, because a shard may itself be a partial copy.
 func (d *ReplicaDropSafetyCheck) readAroundDamage(
 	ctx context.Context, e extent.Extent, data []byte,
 ) (blockset.Set, error) {
@@ -196,17 +199,17 @@ func (d *ReplicaDropSafetyCheck) readAroundDamage(
 	return lost.Union(more), err
 }
 
-// partOf returns the part of e that has a run of its blocks.
+// partOf returns the part of e that covers the block run r.
 func partOf(e extent.Extent, r blockset.Run) extent.Extent {
 	start := e.Off - int64(e.Span.First)*blockstore.Size
 	part, _ := e.Clip(start+int64(r.First)*blockstore.Size, start+int64(r.End)*blockstore.Size)
 	return part
 }
 
-// lostExtentPlaceholder returns a record for the bytes of e that names a new extent, which no store has. Reads of it
-// fail, and the peers report it as damaged.
+// lostExtentPlaceholder returns a record for the range of e with a new extent ID that no store has. Reads of the range
+// then fail instead of returning zeros, and the peers report it as damaged.
 func lostExtentPlaceholder(e extent.Extent, peers []cluster.PeerID) extent.Extent {
-	rand.Read(e.Span.Extent[6:]) // the bytes before are its time
+	rand.Read(e.Span.Extent[6:]) // keep the ID's timestamp prefix
 	e.Span.First = 0
 	e.Location = placement.ExtentLocation{Data: 1, Peers: peers, Key: e.Location.Key}
 	if e.Location.IsSealed() {

@@ -16,50 +16,51 @@ import (
 	"dfs/net/fault"
 )
 
-// PeerStores are the peers' stores, as a Gate uses them.
+// PeerStores gives ReplicaDropSafetyCheck access to the stores of all peers.
 type PeerStores interface {
-	// IntactBlocks makes a peer read an extent from its disk, and returns the good blocks.
+	// IntactBlocks asks a peer to read an extent from disk, and returns the blocks with valid checksums.
 	IntactBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error)
-	// IntactBlocksOfMany is IntactBlocks with few requests. It leaves out the extents that the peer could not examine.
+	// IntactBlocksOfMany is the batched form of IntactBlocks. It omits extents that the peer could not examine.
 	IntactBlocksOfMany(context.Context, cluster.PeerID, []blockstore.ID) (map[blockstore.ID]blockset.Set, error)
 	// SuspectAt asks a peer to heal its copy.
 	SuspectAt(p cluster.PeerID, id blockstore.ID)
-	// CheckAllDisks returns an error unless all disks of a peer work. Otherwise its missing blocks may come back.
+	// CheckAllDisks returns an error if any disk of the peer is offline, in which case missing blocks may return.
 	CheckAllDisks(ctx context.Context, p cluster.PeerID) error
-	// Adopt makes a peer run LocalReplicaRepairer.Adopt.
+	// Adopt asks a peer to store the readable blocks of a damaged piece; see LocalReplicaRepairer.Adopt.
 	Adopt(ctx context.Context, p cluster.PeerID, k meta.InodeExtentPair) error
 }
 
-// ReplicaDropSafetyCheck decides whether copies may be given up. The maps cannot tell that, because rot is unknown
-// until it is read. It is safe for concurrent use.
+// ReplicaDropSafetyCheck decides whether replicas can be dropped, by having the remaining ones read and synced.
+// Metadata alone is not enough, because bit rot goes unnoticed until the data is read. It is safe for concurrent use.
 type ReplicaDropSafetyCheck struct {
 	Stores  PeerStores
 	Pool    BlockDataPlane
 	Members func() cluster.View
-	// Indexed returns the blocks of an extent in a peer's index, or none if it does not answer. It may be nil.
+	// IndexedBlocks returns the blocks of an extent that a peer's index lists, or none if the peer does not respond. It
+	// may be nil.
 	IndexedBlocks func(context.Context, cluster.PeerID, blockstore.ID) blockset.Set
-	// Confirm is the least time between two findings that a block is bad everywhere, before they are believed. A disk
-	// that has just been unplugged seems rotten until its peer has noticed the failure.
+	// ConfirmLossAfter is the minimum time between the two checks that must find a block bad on all holders before it
+	// counts as lost. An unplugged disk looks corrupt until its peer notices the failure.
 	ConfirmLossAfter time.Duration
 
 	mu     sync.Mutex
 	losses suspectedLosses
 }
 
-// DropRequest is the wish to give up some copies of a piece or a shard.
+// DropRequest asks whether some replicas of a piece or shard can be dropped.
 type DropRequest struct {
 	Extent extent.Extent
-	Drop   []cluster.PeerID
-	Keep   []cluster.PeerID // of a shard: a peer with the same shard, or else peers with other shards of its stripe
-	Err    error            // why the copies must be kept; fault.Busy if a remaining copy is bad, and can be healed
+	Drop   []cluster.PeerID // holders that would lose their replica
+	Keep   []cluster.PeerID // for a shard: its new holder, or the holders of the stripe's other shards
+	Err    error            // nil if the drop is safe; fault.Busy if a kept replica needs healing first
 }
 
-// NewDropRequest returns the request to drop all holders of e but those that stay.
+// NewDropRequest returns a request to drop all replicas of e except those on the given peers.
 func NewDropRequest(e extent.Extent, stay ...cluster.PeerID) *DropRequest {
 	return &DropRequest{Extent: e, Drop: Without(e.Holders(), stay), Keep: stay}
 }
 
-// AvailablePeers returns those of the peers that can be asked now, and do not leave.
+// AvailablePeers returns the peers in ids that can serve requests now.
 func AvailablePeers(members cluster.View, ids []cluster.PeerID) []cluster.PeerID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool {
 		p := members.Find(id)
@@ -67,7 +68,7 @@ func AvailablePeers(members cluster.View, ids []cluster.PeerID) []cluster.PeerID
 	})
 }
 
-// extentHeldBy returns what a peer holds for r: the extent itself, or another shard of its stripe.
+// extentHeldBy returns the extent that peer p stores for r: r.Extent itself, or p's shard of the same stripe.
 func (r *DropRequest) extentHeldBy(p cluster.PeerID) extent.Extent {
 	e := r.Extent
 	if i := slices.Index(e.Location.Peers, p); i >= 0 && e.Location.IsStriped() {
@@ -76,20 +77,20 @@ func (r *DropRequest) extentHeldBy(p cluster.PeerID) extent.Extent {
 	return e
 }
 
-// bytesRead returns how much each holder reads for r, which is the whole extent.
+// bytesRead returns the bytes that each holder must read to verify r. Holders always read the whole extent.
 func (r *DropRequest) bytesRead() int64 {
 	return int64(max(r.Extent.Span.Count, r.Extent.Location.Blocks)) * blockstore.Size
 }
 
-// hasEnoughRemaining reports whether the data can be read from the peers that stay, if their copies are good.
+// hasEnoughRemaining reports whether the peers in r.Keep suffice to read the data, provided that it is intact.
 func (r *DropRequest) hasEnoughRemaining() bool {
 	same := func(p cluster.PeerID) bool { return r.extentHeldBy(p).Span == r.Extent.Span }
 	return slices.ContainsFunc(r.Keep, same) || len(r.Keep) >= max(1, int(r.Extent.Location.Data))
 }
 
-// Check makes the holders that stay verify and sync their copies, and sets Err of each request. It is nil if each of
-// them has all blocks, apart from those that are bad everywhere. Bad copies are reported to their peers, which heal
-// them from the copies that are to go, or report the damage.
+// Check has the remaining holders verify and sync their replicas, and sets Err of each request. A request passes if
+// every remaining holder has all blocks, except those that are already lost on all holders. Peers with a bad replica
+// are told to heal it, which they can do from the replicas that were to be dropped.
 func (d *ReplicaDropSafetyCheck) Check(ctx context.Context, list ...*DropRequest) {
 	restartMark := d.Pool.RestartMark()
 	round := dropCheckRound{ReplicaDropSafetyCheck: d}
@@ -97,7 +98,7 @@ func (d *ReplicaDropSafetyCheck) Check(ctx context.Context, list ...*DropRequest
 	size := func(i int) int64 { return list[i].bytesRead() }
 	ForEachSized(len(list), size, func(i int) { list[i].Err = round.checkRequest(ctx, list[i]) })
 
-	// The verified copies must also be on disk before others are given up.
+	// The verified replicas must also be durable before others are dropped.
 	var peers []cluster.PeerID
 	for _, r := range list {
 		if r.Err == nil {
@@ -127,19 +128,19 @@ func (d *ReplicaDropSafetyCheck) peerName(id cluster.PeerID) string {
 	return id.Short()
 }
 
-// dropCheckRound is one call of Check.
+// dropCheckRound caches the peers' answers during one call of Check.
 type dropCheckRound struct {
 	*ReplicaDropSafetyCheck
-	batchAnswers sync.Map // the result of IntactBlocksOfMany, by peer
-	answers      sync.Map // by peer and extent: many pieces may be in one extent, which is read once
-	peerErrors   sync.Map // the errors of peers that are not asked again
+	batchAnswers sync.Map // results of IntactBlocksOfMany, by peer
+	answers      sync.Map // results of IntactBlocks, by peer and extent; many pieces can share an extent
+	peerErrors   sync.Map // errors of failed peers, which are not asked again
 }
 
-// smallExtentBytes is the size up to which a request costs more than the read. Larger extents get a request each, so
-// that several disks of a peer work at once.
+// smallExtentBytes is the size up to which the round trip costs more than the read, so requests are batched. Larger
+// extents get one request each, which lets a peer's disks work in parallel.
 const smallExtentBytes = 64 << 10
 
-// askAboutSmallExtents asks each remaining holder about all its small extents at once.
+// prefetchSmallExtents verifies all small extents with one batched call per remaining holder.
 func (c *dropCheckRound) prefetchSmallExtents(ctx context.Context, list []*DropRequest) {
 	type replica struct {
 		peer cluster.PeerID
@@ -163,7 +164,7 @@ func (c *dropCheckRound) prefetchSmallExtents(ctx context.Context, list []*DropR
 	for p, ids := range idsByPeer {
 		wg.Go(func() {
 			if good, err := c.Stores.IntactBlocksOfMany(ctx, p, ids); err != nil {
-				_ = c.markPeerFailed(p, err) // badBlocks returns it
+				_ = c.markPeerFailed(p, err) // badBlocks reports the error
 			} else {
 				c.batchAnswers.Store(p, good)
 			}
@@ -172,14 +173,14 @@ func (c *dropCheckRound) prefetchSmallExtents(ctx context.Context, list []*DropR
 	wg.Wait()
 }
 
-// giveUpPeer notes that a peer is not asked again, and returns the error for its copies.
+// markPeerFailed excludes a peer from the rest of the round, and returns the error for its replicas.
 func (c *dropCheckRound) markPeerFailed(p cluster.PeerID, cause error) error {
 	err := fault.New("verify", fault.Unreachable, "%s cannot verify its copies: %v", c.peerName(p), fault.Text(cause))
 	c.peerErrors.Store(p, err)
 	return err
 }
 
-// intactBlocks is PeerStores.IntactBlocks, which it calls at most once for each peer and extent.
+// intactBlocks calls PeerStores.IntactBlocks at most once per peer and extent, and caches the result.
 func (c *dropCheckRound) intactBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
 	if batch, asked := c.batchAnswers.Load(p); asked {
 		if good, answered := batch.(map[blockstore.ID]blockset.Set)[id]; answered {
@@ -202,7 +203,7 @@ func (c *dropCheckRound) intactBlocks(ctx context.Context, p cluster.PeerID, id 
 	return a.good, a.err
 }
 
-// badBlocks returns the blocks of e that a peer cannot read, and reports them to it.
+// badBlocks returns the blocks of e that peer p cannot read. If there are any, it asks p to heal them.
 func (c *dropCheckRound) badBlocks(ctx context.Context, p cluster.PeerID, e extent.Extent) (blockset.Set, error) {
 	if err, failed := c.peerErrors.Load(p); failed {
 		return nil, err.(error)
@@ -225,7 +226,7 @@ func (c *dropCheckRound) checkRequest(ctx context.Context, r *DropRequest) error
 		return fault.New("verify", fault.Unreachable, "some data is on no other peer that is present")
 	}
 
-	var bad blockset.Set // in some remaining copy
+	var bad blockset.Set // blocks that are bad in at least one kept replica
 	var badCopyErr error
 	for _, p := range r.Keep {
 		peerBadBlocks, err := c.badBlocks(ctx, p, r.extentHeldBy(p))
@@ -242,11 +243,11 @@ func (c *dropCheckRound) checkRequest(ctx context.Context, r *DropRequest) error
 		c.confirmLoss(r.Extent.Span, nil, false)
 		return nil
 	}
-	if len(r.Drop) == 0 { // new extents replace others that could be read
+	if len(r.Drop) == 0 { // a new extent must be intact, because its source was readable
 		return badCopyErr
 	}
 
-	// Blocks that no copy has are lost anyway, so they must not keep the other copies for ever.
+	// Blocks that are already lost everywhere must not block the drop forever.
 	lost, err := c.isBadEverywhere(ctx, r, bad)
 	if c.confirmLoss(r.Extent.Span, bad, lost) {
 		return nil
@@ -254,7 +255,7 @@ func (c *dropCheckRound) checkRequest(ctx context.Context, r *DropRequest) error
 	return cmp.Or(err, badCopyErr)
 }
 
-// isBadEverywhere reports whether the copies of r, even together, yield none of the given blocks.
+// isBadEverywhere reports whether none of the bad blocks can be recovered, even by combining all holders of r.
 func (c *dropCheckRound) isBadEverywhere(ctx context.Context, r *DropRequest, bad blockset.Set) (bool, error) {
 	members := c.Members()
 	e, _ := withoutRemoved(r.Extent, members)
@@ -269,7 +270,7 @@ func (c *dropCheckRound) isBadEverywhere(ctx context.Context, r *DropRequest, ba
 	if !e.Location.IsStriped() {
 		e.Location.Peers = peers
 	}
-	// A shard may be rebuilt, and a sealed run may be put together from copies that have different bad blocks.
+	// A shard may still be rebuilt, and an encrypted run assembled from replicas with different bad blocks.
 	for _, run := range blocksToFetch(bad, e) {
 		var fetched fetchedBlocks
 		_, err := fetchRun(ctx, c.Pool.ReadStored, e.Span.Extent, e.Location, e.Location, run, &fetched)
@@ -291,7 +292,8 @@ func (d *ReplicaDropSafetyCheck) checkAllDisks(ctx context.Context, peers []clus
 	return nil
 }
 
-// confirmLoss records whether the bad blocks of a span seem lost, and reports whether they have seemed so for Confirm.
+// confirmLoss records whether the bad blocks of a span appear to be lost. It returns true once they have appeared so
+// for ConfirmLossAfter.
 func (d *ReplicaDropSafetyCheck) confirmLoss(s blockstore.Span, bad blockset.Set, lost bool) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -302,7 +304,7 @@ func (d *ReplicaDropSafetyCheck) confirmLoss(s blockstore.Span, bad blockset.Set
 	return d.losses.confirm(s, bad.Len(), d.ConfirmLossAfter)
 }
 
-// dropBatchSize returns the number of requests for the next call of Check.
+// dropBatchSize returns how many of the leading requests fit into one call of Check.
 func dropBatchSize(list []*DropRequest) (n int) {
 	for bytes := int64(0); n < min(BatchExtents, len(list)) && bytes < BatchBytes; n++ {
 		bytes += list[n].Extent.Span.Bytes()

@@ -7,22 +7,23 @@ import (
 	"dfs/net/caps"
 )
 
-var suspectedLossesMax = caps.New("unconfirmed losses", 1<<16, 2) // in each of two tables
+var suspectedLossesMax = caps.New("unconfirmed losses", 1<<16, 2) // per table of suspectedLosses
 
-// lossStaleAfter is the time after which nobody is expected to ask again for the spans of a full table.
+// lossStaleAfter is the time without a new entry after which a full earliestFindings table is discarded.
 const lossStaleAfter = 24 * time.Hour
 
-// suspectedLoss is the finding that some blocks of a span are bad everywhere.
+// suspectedLoss records that some blocks of a span were bad on all holders.
 type suspectedLoss struct {
 	blocks    uint32
 	firstSeen time.Time
 }
 
-// suspectedLosses remembers findings until they are repeated. A walk over a large loss repeats them only in its next
-// pass, so the first ones stay until then. Other work repeats its findings soon, and needs only the latest ones.
+// suspectedLosses keeps suspected losses until a second check confirms them. It has two bounded tables. A scan over a
+// large loss revisits a span only in its next pass, so earliestFindings keeps the first entries and admits no more when
+// full. Other callers retry soon, so latestFindings is simply cleared when full.
 type suspectedLosses struct {
 	earliestFindings, latestFindings map[blockstore.Span]suspectedLoss
-	lastAdmittedAt                   time.Time // of the newest loss in earliestFindings
+	lastAdmittedAt                   time.Time // last insertion into earliestFindings
 }
 
 func (l *suspectedLosses) forget(s blockstore.Span) {
@@ -30,7 +31,7 @@ func (l *suspectedLosses) forget(s blockstore.Span) {
 	delete(l.latestFindings, s)
 }
 
-// confirm records a finding, and reports whether the same one was made at least minAge ago.
+// confirm records a suspected loss, and reports whether the same loss was first seen at least minAge ago.
 func (l *suspectedLosses) confirm(s blockstore.Span, blocks uint32, minAge time.Duration) bool {
 	finding, known := l.earliestFindings[s]
 	if !known {

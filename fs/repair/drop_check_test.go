@@ -179,7 +179,7 @@ func TestDamagedPackLeavesADrainedPeer(t *testing.T) {
 	}
 }
 
-// returnedStore is a store with copies that its peer has given up.
+// returnedStore is a store with replicas that the metadata no longer assigns to its peer.
 type returnedStore struct {
 	liveIndexStore
 	blockstore.Mender

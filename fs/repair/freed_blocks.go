@@ -8,22 +8,22 @@ import (
 	"dfs/net/cluster"
 )
 
-// FreedBlockDeleter deletes freed blocks from a peer's own store. The state remembers freed blocks until this peer has
-// confirmed their deletion. So none are leaked, however often the peer is away.
+// FreedBlockDeleter deletes freed blocks from the local store. The replicated state lists them until this peer confirms
+// the deletion, so no blocks leak while the peer is offline.
 type FreedBlockDeleter struct {
 	Self  cluster.PeerID
 	View  func() (*meta.StateView, error)
 	Store blockstore.Store
 
-	deletedIndex uint64 // everything freed up to this index is deleted
-	syncedIndex  uint64 // up to this index the deletions are synced, too, so that a power cut does not undo them
+	deletedIndex uint64 // all blocks freed up to this log index are deleted
+	syncedIndex  uint64 // deletions up to this log index are also durable
 	needsSync    bool   // blocks were deleted since the last sync
 }
 
-const freedSpansPerRead = 4096 // spans read at once
+const freedSpansPerRead = 4096 // page size for lists of freed spans
 
-// DeleteFreed deletes the blocks freed up to releasedIndex, which no reader on any mount needs any more. It
-// returns the index up to which the deletions are done and synced. Two passes must not overlap.
+// DeleteFreed deletes the blocks freed up to releasedIndex; no mount can still read those. It returns the log index up
+// to which deletions are durable. Calls must not overlap.
 func (d *FreedBlockDeleter) DeleteFreed(ctx context.Context, releasedIndex uint64) (uint64, error) {
 	v, err := d.View()
 	if err != nil {
@@ -48,7 +48,7 @@ func (d *FreedBlockDeleter) DeleteFreed(ctx context.Context, releasedIndex uint6
 			lastIndex = f.Index
 		}
 
-		// Nothing is left to delete. The deletions are synced before the caller reports them.
+		// All done. Sync before the caller reports the deletions, or a power cut could leak the blocks.
 		if len(spans) == 0 {
 			if d.needsSync {
 				if err := d.Store.Sync(ctx); err != nil {

@@ -15,7 +15,7 @@ import (
 
 const clockError = 30 * 24 * time.Hour
 
-// Data that was written while a clock was far ahead does not wait for that time.
+// Data with a timestamp far in the future is converted without waiting for that time.
 func TestDataWithFutureTimestampIsConverted(t *testing.T) {
 	r := newRig(t, 3)
 	r.pool = pool.New(pool.Options{

@@ -17,72 +17,72 @@ import (
 	"dfs/net/cluster"
 )
 
-// Suspects beyond these caps go to the overflow.
+// Limits of the suspect table. Additional suspects go to the suspectOverflow.
 var (
 	suspectsMax = caps.New("suspects", 8192, 4)
-	// The rest of the table is kept for new reports.
+	// Suspects that stay bad may fill only part of the table, which leaves space for new reports.
 	unhealedMax = caps.New("unhealed suspects", 4096, 2)
 )
 
 const (
-	// a rotten suspect stays in the table for rottenTries tries, so that LostBlocks can answer
+	// rottenTriesMax is how many tries a corrupt suspect stays in the table for, so that LostBlocks can report on it.
 	rottenTriesMax = 6
-	healBatch      = 64               // suspects checked with one view
-	healRetryFirst = time.Second      // wait after the first failed try; it doubles with each further one
-	healRetryMax   = 10 * time.Minute // the longest such wait
-	walkInterval   = 10 * time.Second // time between two walks over all extents for suspects with an unknown file
+	healBatch      = 64               // suspects checked per view
+	healRetryFirst = time.Second      // initial retry delay; doubles with each failure
+	healRetryMax   = 10 * time.Minute // maximum retry delay
+	walkInterval   = 10 * time.Second // minimum time between full scans for the files of suspects
 )
 
-// HealableStore is the part of a peer's own store that a LocalReplicaRepairer uses.
+// HealableStore is the part of the local store that a LocalReplicaRepairer uses.
 type HealableStore interface {
 	blockstore.Store
 	blockstore.Mender
 	Live(context.Context, blockstore.ID) (blockset.Set, error)
 }
 
-// LocalReplicaRepairer repairs the replicas in a peer's own store. It reads rotten and missing blocks from other
-// replicas and writes them to the store. It trusts no report: it checks every suspect itself, and heals only replicas
-// that this peer should hold according to the newest state.
+// LocalReplicaRepairer heals the replicas in the local store by fetching corrupt and missing blocks from other holders.
+// A reported extent is only a suspect: the repairer verifies it, and heals it only if the newest state assigns it to
+// this peer.
 //
-// An extent never changes, so a healed replica equals the old one. No op is needed, and no other replica is touched.
-// A failure while healing never costs a good block.
+// Extents are immutable, so healing needs no op and touches no other replica. A failed attempt never destroys an intact
+// block.
 //
-// If this store accepts no more bytes, the LocalReplicaRepairer cannot repair the replica here. It then checks that it
-// can read another replica completely, and proposes an op that removes this replica from the map. The leader then has a
-// new replica made elsewhere. A shard is rebuilt on another peer instead.
+// If the store is full or read-only, the repairer retires the replica instead. It verifies that the data can be read
+// from other peers, and removes this peer from the holders, after which the leader creates a new replica elsewhere. A
+// shard is rebuilt directly on another peer.
 type LocalReplicaRepairer struct {
 	Self    cluster.PeerID
 	Store   HealableStore
 	Members func() cluster.View
 
-	// Latest returns a view that is at least as new as the call.
+	// LatestView returns a view that is at least as new as the call.
 	LatestView func(ctx context.Context) (*meta.StateView, error)
-	// Read reads blocks from other replicas as the stores have them, see pool.ReadStored.
+	// Read reads blocks from other replicas without decrypting them; see pool.ReadStored.
 	Read    func(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error
 	Propose func(context.Context, meta.Op) (meta.Result, error)
-	// Intact is PeerStores.IntactBlocks.
+	// IntactBlocks is PeerStores.IntactBlocks.
 	IntactBlocks func(context.Context, cluster.PeerID, blockstore.ID) (blockset.Set, error)
 	// MoveShard rebuilds a shard on another peer, see Repairer.MoveShard.
 	MoveShard func(context.Context, extent.Extent) error
-	// Elsewhere and Survey are those of MissingReplicaDetector, which deals with a large loss if other peers have the
-	// extents. Both may be nil.
+	// ExistsElsewhere and RequestSurvey come from MissingReplicaDetector, which takes over after a large loss if other
+	// peers have the extents. Both may be nil.
 	ExistsElsewhere func(context.Context, extent.Extent) bool
 	RequestSurvey   func()
 
 	Log   *slog.Logger                         // nil discards
 	Now   func() time.Time                     // nil: time.Now
 	After func(time.Duration) <-chan time.Time // nil: time.After
-	// Told is called once when a replica is found bad, once when it is healed, and once when some of its blocks have no
-	// good replica left. Of the overflow, it hears only of newly found rot. It may be nil.
+	// OnEvent is called once each when a replica is found bad, is healed, or turns out to have lost blocks. For
+	// suspects in the overflow it is called only for newly found corruption. It may be nil.
 	OnEvent func(BadReplicaEvent)
 
-	viewMu   sync.Mutex // held while a view is read; never together with mu
+	viewMu   sync.Mutex // serializes reads of a shared view; never held with mu
 	mu       sync.Mutex
 	suspects map[blockstore.ID]*suspectExtent
 	overflow suspectOverflow
 	stats    HealStats
 	wake     chan struct{}
-	lastWalk time.Time // time of the last walk over all extents
+	lastWalk time.Time // when findFiles last scanned all maps
 
 	fullUntil time.Time // see fullDuration
 }
@@ -90,50 +90,51 @@ type LocalReplicaRepairer struct {
 // suspectExtent is an extent that may be bad in this store.
 type suspectExtent struct {
 	id                          blockstore.ID
-	ino                         meta.Ino               // 0 if it is unknown
-	foundByWalk                 bool                   // a walk over all maps has found ino
+	ino                         meta.Ino               // its file; 0 if unknown
+	foundByWalk                 bool                   // ino was found by a scan of all maps
 	filePieces                  []meta.InodeExtentPair // its pieces in the file locatedIn, on any peers
 	locatedIn                   meta.Ino
-	inRecount                   bool         // it belongs to a recount, and not to the table
-	countedBefore               bool         // it was counted as bad before that recount
-	lastBadBlocks               blockset.Set // its bad blocks at the last try; nil after a new report
-	mayBeRotten                 bool         // the store may have bad blocks of it
+	inRecount                   bool         // owned by a recount, not by the table
+	countedBefore               bool         // already counted as bad before that recount
+	lastBadBlocks               blockset.Set // bad blocks at the last try; nil after a new report
+	mayBeRotten                 bool         // may be corrupt, not just missing
 	nextTryAt                   time.Time
 	tries                       int
-	knownMissing                bool            // the store is known to lack it, even before the first check
-	reportedState               BadReplicaState // "" before the first finding
+	knownMissing                bool            // reported as missing from the store's index
+	reportedState               BadReplicaState // "" until the first event
 	damageEvents                []BadReplicaEvent
 	lostBlocks                  blockset.Set // the blocks of damageEvents
-	lossLastSeen, lossFirstSeen time.Time    // the last and the first try that found exactly these
-	// Its bytes that no peer could supply at the last try. Peers that all lack the same bytes share them.
+	lossLastSeen, lossFirstSeen time.Time    // when exactly these lostBlocks were last and first seen
+	// unreadableBytes is this peer's share of the bytes that no peer could serve at the last try.
 	unreadableBytes     int64
-	estimatedUnreadable int64 // the estimate of unreadableBytes for a missing replica, until its first try
+	estimatedUnreadable int64 // stands in for unreadableBytes until the first try
 }
 
 // healOutcome is the result of one check of a suspect.
 type healOutcome int
 
 const (
-	outcomeDismissed healOutcome = iota // the replica is good, or nobody needs it
+	outcomeDismissed healOutcome = iota // the replica is intact, or no longer needed
 	outcomeHealed
 	outcomeRetired
-	outcomeRetryLater  // it must be tried again later
-	outcomeDamaged     // it needs another replica that is not there now
-	outcomeFileUnknown // the file is not known yet
+	outcomeRetryLater  // a temporary failure
+	outcomeDamaged     // some blocks have no intact replica at present
+	outcomeFileUnknown // the extent's file has not been found yet
 )
 
-// Suspect requests a check of an extent. ino is its file, or 0 if that is unknown. It never blocks.
+// Suspect queues an extent for a check. ino is its file, or 0 if unknown. It never blocks.
 func (rep *LocalReplicaRepairer) Suspect(id blockstore.ID, ino meta.Ino) {
 	rep.addSuspect(&suspectExtent{id: id, ino: ino})
 }
 
-// SuspectRotten is Suspect for an extent in which a read of this store has found rot. Health counts it at once.
+// SuspectRotten is like Suspect, for an extent in which a local read has found corruption. The extent counts as bad in
+// Stats immediately.
 func (rep *LocalReplicaRepairer) SuspectRotten(id blockstore.ID, ino meta.Ino) {
 	rep.addSuspect(&suspectExtent{id: id, ino: ino, mayBeRotten: true})
 }
 
-// SuspectMissing is Suspect for a piece that the store's index lacks, and that no other peer has offered. Health counts
-// it at once.
+// SuspectMissing is like Suspect, for a piece that is neither in the store's index nor known to be on another peer. The
+// piece counts as bad in Stats immediately.
 func (rep *LocalReplicaRepairer) SuspectMissing(piece meta.InodeExtentPair) {
 	s := newSuspect(piece)
 	s.knownMissing = true
@@ -146,15 +147,16 @@ func (rep *LocalReplicaRepairer) SuspectMissing(piece meta.InodeExtentPair) {
 	rep.addSuspect(s)
 }
 
-// IsSuspect reports whether an extent waits for a check or for healing. It may leave out one that the store's index
-// lacks.
+// IsSuspect reports whether an extent is waiting to be checked or healed. It may return false for an extent that is
+// missing from the store's index.
 func (rep *LocalReplicaRepairer) IsSuspect(id blockstore.ID) bool {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
 	return rep.suspects[id] != nil || rep.overflow.marks.needsRead(id)
 }
 
-// RottenBlocks returns the blocks of a rotten extent that were bad at the last try, unless it was reported again since.
+// RottenBlocks returns the blocks of a corrupt extent that were bad at the last try, or nil if the extent has been
+// reported again since.
 func (rep *LocalReplicaRepairer) RottenBlocks(id blockstore.ID) blockset.Set {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
@@ -164,7 +166,7 @@ func (rep *LocalReplicaRepairer) RottenBlocks(id blockstore.ID) blockset.Set {
 	return nil
 }
 
-// LostBlocks returns the blocks of an extent that were bad everywhere at two tries, at least minGap apart.
+// LostBlocks returns the blocks of an extent that were bad on all holders in two tries at least minGap apart.
 func (rep *LocalReplicaRepairer) LostBlocks(id blockstore.ID, minGap time.Duration) blockset.Set {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
@@ -188,7 +190,7 @@ func (rep *LocalReplicaRepairer) addSuspect(s *suspectExtent) {
 
 	n := len(rep.suspects)
 
-	// Missing extents may come in millions, so they leave room in the table for other reports.
+	// A lost disk yields millions of missing extents, which must not crowd other reports out of the table.
 	if suspectsMax.Full(n) || (s.knownMissing && (unhealedMax.Full(n) || rep.overflow.marks.isCounted(s.id))) {
 		rep.moveToOverflowLocked(s)
 		return
@@ -199,7 +201,7 @@ func (rep *LocalReplicaRepairer) addSuspect(s *suspectExtent) {
 	clock.Wake(rep.wake)
 }
 
-// Retry makes all suspects due, because a peer that may have their blocks is back.
+// Retry retries all suspects immediately. Call it when a peer that may have their blocks comes back.
 func (rep *LocalReplicaRepairer) Retry() {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
@@ -226,7 +228,7 @@ func (rep *LocalReplicaRepairer) now() time.Time {
 	return rep.Now()
 }
 
-// Stats returns the current numbers.
+// Stats returns the current counts.
 func (rep *LocalReplicaRepairer) Stats() HealStats {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
@@ -243,14 +245,14 @@ func (rep *LocalReplicaRepairer) Stats() HealStats {
 	return c
 }
 
-// Pending returns the number of extents that wait for their first check, or for another try that may succeed.
+// Pending returns the number of suspects that are unchecked, or that a retry may still heal.
 func (rep *LocalReplicaRepairer) Pending() (n int) {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
 	overflow := &rep.overflow
 	n = overflow.count.waiting - overflow.count.damaged
 	if (overflow.marks != nil && overflow.needsRecount) || (overflow.recount != nil && overflow.recount.followsChange) {
-		n = max(n, 1) // unchecked reports are not counted
+		n = max(n, 1) // the overflow may hold unchecked reports, which it does not count
 	}
 	for _, s := range rep.suspects {
 		if len(s.damageEvents) == 0 {
@@ -260,7 +262,7 @@ func (rep *LocalReplicaRepairer) Pending() (n int) {
 	return n
 }
 
-// Run heals until ctx ends.
+// Run heals suspects until ctx is cancelled.
 func (rep *LocalReplicaRepairer) Run(ctx context.Context) error {
 	rep.mu.Lock()
 	rep.initLocked()
@@ -294,8 +296,8 @@ func (rep *LocalReplicaRepairer) Run(ctx context.Context) error {
 	return nil
 }
 
-// dueSuspects returns the suspects that are due, at most a batch, and otherwise how long until one is. New reports and
-// rot get half of the batch, because after a large loss thousands of others are due all the time.
+// dueSuspects returns up to one batch of due suspects, and the time until the next one is due. New reports and corrupt
+// extents have priority for half of the batch, because after a large loss thousands of missing extents are always due.
 func (rep *LocalReplicaRepairer) dueSuspects() (list []*suspectExtent, wait time.Duration) {
 	now := rep.now()
 	rep.mu.Lock()
@@ -314,8 +316,8 @@ func (rep *LocalReplicaRepairer) dueSuspects() (list []*suspectExtent, wait time
 	return append(urgent, list[:min(len(list), healBatch-len(urgent))]...), wait
 }
 
-// healSuspects checks and heals a batch of suspects, and records their outcomes unless it fails. Only Run works on
-// suspects.
+// healSuspects checks and heals a batch of suspects, and passes each outcome to record. If it returns an error, it has
+// recorded nothing. Only Run's goroutine may call it.
 func (rep *LocalReplicaRepairer) healSuspects(
 	ctx context.Context, list []*suspectExtent, record func(*suspectExtent, healOutcome, error),
 ) error {
@@ -328,7 +330,8 @@ func (rep *LocalReplicaRepairer) healSuspects(
 		}
 	})
 
-	v, err := rep.LatestView(ctx) // after the check: the extents that this view names cannot have been dropped before it
+	// Take the view after the reads, so that a replica that it lists cannot have been dropped before them.
+	v, err := rep.LatestView(ctx)
 	if err != nil {
 		return err
 	}
@@ -352,7 +355,7 @@ func (rep *LocalReplicaRepairer) healSuspects(
 	return nil
 }
 
-// examine reads a suspect, unless it was only missing and has come back with its disk.
+// examine reads and verifies a suspect. It skips the read if the extent was only missing and its disk is back.
 func (rep *LocalReplicaRepairer) examine(ctx context.Context, s *suspectExtent) (blockstore.ExtentHealth, error) {
 	rep.mu.Lock()
 	lastBadBlocks := s.lastBadBlocks
@@ -367,8 +370,8 @@ func (rep *LocalReplicaRepairer) examine(ctx context.Context, s *suspectExtent) 
 	return rep.Store.Examine(ctx, s.id)
 }
 
-// recordHealth records a check. It lets the table forget a missing extent that the overflow has: each scrub reports
-// all of these again.
+// recordHealth records the result of examine. A missing extent that the overflow already tracks is dismissed from the
+// table, because every scrub reports all such extents again.
 func (rep *LocalReplicaRepairer) recordHealth(s *suspectExtent, health blockstore.ExtentHealth) {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
@@ -381,12 +384,12 @@ func (rep *LocalReplicaRepairer) recordHealth(s *suspectExtent, health blockstor
 		s.ino = noFile
 		rep.moveToOverflowLocked(s)
 	} else if s.mayBeRotten && marked.has(s.id, markRotten) {
-		s.reportedState = Rotten // it is not reported again
+		s.reportedState = Rotten // suppresses a duplicate event
 	}
 }
 
-// findFiles finds the files of suspects without one. It uses the notes of the extents, and if necessary one walk over
-// all maps.
+// findFiles sets ino for suspects whose file is unknown. It uses the owner in the extent's header if there is one, and
+// otherwise scans all maps once.
 func (rep *LocalReplicaRepairer) findFiles(
 	v *meta.StateView, list []*suspectExtent, healths []blockstore.ExtentHealth,
 ) {
@@ -406,7 +409,7 @@ func (rep *LocalReplicaRepairer) findFiles(
 	}
 
 	rep.mu.Lock()
-	for id, s := range rep.suspects { // one walk for all, including earlier suspects without a note
+	for id, s := range rep.suspects { // let the scan also serve earlier suspects without a file
 		if s.ino == 0 && s.tries > 0 {
 			withoutFile[id] = s
 		}
@@ -425,7 +428,7 @@ func (rep *LocalReplicaRepairer) findFiles(
 			if s == nil {
 				continue
 			}
-			// At most one file has unshared pieces. It is the best choice, because the counts tell of all others.
+			// Prefer the file with unshared pieces; there is at most one. Reference counts cover all the others.
 			if shared, err := isShared(v, piece); s.ino == 0 || (err == nil && !shared) {
 				s.ino = piece.Ino
 				s.foundByWalk = true
@@ -441,10 +444,10 @@ func (rep *LocalReplicaRepairer) findFiles(
 	}
 }
 
-// noFile stands for the file of an extent that no map names, or that needs no further check here.
+// noFile is the ino of a suspect that is unreferenced, or needs no more checks for another reason.
 const noFile = meta.Ino(1<<64 - 1)
 
-// recordOutcome records the result of a check.
+// recordOutcome removes a finished suspect from the table, or schedules its next try.
 func (rep *LocalReplicaRepairer) recordOutcome(s *suspectExtent, outcome healOutcome, err error) {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
@@ -464,14 +467,14 @@ func (rep *LocalReplicaRepairer) recordOutcome(s *suspectExtent, outcome healOut
 		rep.Log.Debug("a replica is not healed yet", "extent", s.id, "tries", s.tries, "err", err)
 	}
 
-	// A suspect that stays bad makes room for new reports. The recounts keep trying to heal it.
+	// Move a suspect that stays bad to the overflow, to free its slot. Recounts keep trying to heal it.
 	if (!s.mayBeRotten || s.tries > rottenTriesMax) && unhealedMax.Full(len(rep.suspects)-1) {
 		delete(rep.suspects, s.id)
 		rep.moveToOverflowLocked(s)
 	}
 }
 
-// countOutcomeLocked counts an outcome, and reports whether its suspect needs no further try.
+// countOutcomeLocked adds an outcome to the statistics, and reports whether the suspect is finished.
 func (rep *LocalReplicaRepairer) countOutcomeLocked(o healOutcome) bool {
 	switch o {
 	case outcomeHealed:

@@ -15,7 +15,7 @@ import (
 	"dfs/net/fault"
 )
 
-// healSuspect heals one suspect as far as possible. health is its condition from before v.
+// healSuspect heals as much of one suspect as it can. health must have been read before v was taken.
 func (rep *LocalReplicaRepairer) healSuspect(
 	ctx context.Context, v *meta.StateView, s *suspectExtent, health blockstore.ExtentHealth,
 ) (healOutcome, error) {
@@ -29,7 +29,7 @@ func (rep *LocalReplicaRepairer) healSuspect(
 	if inLog, err := rep.isPendingInLog(v, s); err != nil {
 		return outcomeRetryLater, err
 	} else if inLog && len(health.Bad) == 0 {
-		return outcomeDismissed, nil // the RaftLogExtentFlusher will put it
+		return outcomeDismissed, nil // RaftLogExtentFlusher has yet to store it
 	}
 
 	pieces, ownCount, err := rep.expectedPieces(v, s, health)
@@ -37,7 +37,7 @@ func (rep *LocalReplicaRepairer) healSuspect(
 		return outcomeRetryLater, err
 	}
 	if len(pieces) > 0 && ownCount == 0 && !health.Noted {
-		s.ino = 0 // only the map of another file tells whether the extent is encrypted
+		s.ino = 0 // another file's map must tell whether the extent is encrypted
 		return outcomeFileUnknown, nil
 	}
 
@@ -64,7 +64,7 @@ func (rep *LocalReplicaRepairer) healSuspect(
 	rep.reportBadReplica(s, pieces, bad, health)
 	if len(health.Live) == 0 && rep.isRebuildUseless(ctx, pieces[0].Extent) {
 		rep.noteUnreadable(s, pieces[0].Extent, bad, nil, nil)
-		return rep.retireReplica(ctx, v, s, pieces) // it reads only if another peer has room
+		return rep.retireReplica(ctx, v, s, pieces) // reads nothing unless another peer has space
 	}
 
 	fetched, lostBlocks, err := rep.fetchBlocks(ctx, pieces, bad)
@@ -76,7 +76,7 @@ func (rep *LocalReplicaRepairer) healSuspect(
 	if len(fetched.blocks) > 0 {
 		mendErr := rep.Store.Mend(ctx, fetched.repairPatch(s, pieces, health))
 
-		// This store takes no more bytes. Its replica is given up only if the others have every block.
+		// The store is full or read-only. Retire the replica, but only if other peers have every block.
 		switch fault.KindOf(mendErr) {
 		case fault.NoSpace, fault.ReadOnly:
 			if mendErr != nil && len(lostBlocks) == 0 && err == nil {
@@ -103,14 +103,16 @@ func (rep *LocalReplicaRepairer) healSuspect(
 	return outcomeHealed, nil
 }
 
+// isPendingInLog reports whether the suspect is a logged extent that this peer has not confirmed yet.
 func (rep *LocalReplicaRepairer) isPendingInLog(v *meta.StateView, s *suspectExtent) (bool, error) {
 	rep.viewMu.Lock()
 	defer rep.viewMu.Unlock()
 	return v.AwaitsPeer(s.id, rep.Self)
 }
 
-// mayBePartial reports whether another file may have an unshared part of a replica that is lost completely. The healed
-// replica of a plain extent ends with the last known piece, and could not take that part later.
+// mayBePartial reports whether the known pieces of a completely lost replica may be incomplete, because another file
+// has an unshared part of it. An unencrypted extent is healed only up to its last known piece, and cannot be extended
+// later.
 func (rep *LocalReplicaRepairer) mayBePartial(
 	v *meta.StateView, s *suspectExtent, health blockstore.ExtentHealth, piece meta.InodeExtentPair,
 ) (bool, error) {
@@ -122,7 +124,7 @@ func (rep *LocalReplicaRepairer) mayBePartial(
 	return isShared(v, piece)
 }
 
-// isShared reports whether the blocks of a piece are shared.
+// isShared reports whether any block of the piece is shared between files.
 func isShared(v *meta.StateView, piece meta.InodeExtentPair) (bool, error) {
 	shared, err := v.Shared(piece.Extent.Span.Extent)
 	return slices.ContainsFunc(shared, func(holder meta.PeerBlocks) bool {
@@ -130,8 +132,7 @@ func isShared(v *meta.StateView, piece meta.InodeExtentPair) (bool, error) {
 	}), err
 }
 
-// dismiss returns the outcome for a suspect without missing blocks. It may have been overwritten or healed in another
-// way.
+// dismiss clears the damage record of a suspect that has no bad blocks left, for example because they were overwritten.
 func (rep *LocalReplicaRepairer) dismiss(s *suspectExtent) healOutcome {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
@@ -139,12 +140,12 @@ func (rep *LocalReplicaRepairer) dismiss(s *suspectExtent) healOutcome {
 	return outcomeDismissed
 }
 
-// expectedPieces returns the parts of the extent that this peer should hold, for the suspect's file and for others that
-// share it. The second result is the number of parts for the suspect's file.
+// expectedPieces returns the pieces of the extent that this peer should store. The first ownCount belong to the
+// suspect's file, and the rest to other files that share the extent.
 func (rep *LocalReplicaRepairer) expectedPieces(
 	v *meta.StateView, s *suspectExtent, health blockstore.ExtentHealth,
 ) (all []meta.InodeExtentPair, ownCount int, err error) {
-	rep.viewMu.Lock() // several suspects are healed at once with one view
+	rep.viewMu.Lock() // concurrent calls share v
 	defer rep.viewMu.Unlock()
 	list, err := rep.ownPieces(v, s)
 	if err != nil {
@@ -154,9 +155,8 @@ func (rep *LocalReplicaRepairer) expectedPieces(
 	return append(list, rep.sharedPieces(s, health, shared, list)...), len(list), err
 }
 
-// sharedPieces returns the parts of an extent that this peer should hold only for other files than the suspect's. list
-// has the parts for that file. The other files are unknown, so the pieces get the offset for which the extent was first
-// written.
+// sharedPieces returns the pieces that this peer should store only for other files, given the suspect's own pieces.
+// Those files are unknown, so the pieces carry the offset at which the extent was first written.
 func (rep *LocalReplicaRepairer) sharedPieces(
 	s *suspectExtent, health blockstore.ExtentHealth, shared []meta.PeerBlocks, own []meta.InodeExtentPair,
 ) (
@@ -203,8 +203,8 @@ func (rep *LocalReplicaRepairer) sharedPieces(
 	return pieces
 }
 
-// splitByHolders divides blocks into runs of which each peer holds all or nothing, so that one peer can answer a read
-// of a run. The files of a pack may have their other replicas on different peers.
+// splitByHolders splits blocks into runs that each peer holds either fully or not at all, so that a single peer can
+// serve each run. This matters for packs, whose files can have replicas on different peers.
 func splitByHolders(blocks blockset.Set, shared []meta.PeerBlocks) []blockset.Run {
 	list := []blockset.Run(blocks)
 	for _, holder := range shared {
@@ -218,7 +218,7 @@ func splitByHolders(blocks blockset.Set, shared []meta.PeerBlocks) []blockset.Ru
 	return list
 }
 
-// ownPieces returns this peer's parts of a suspect that was located in v.
+// ownPieces returns the pieces of the suspect's file that are assigned to this peer. locatePieces must have run on v.
 func (rep *LocalReplicaRepairer) ownPieces(
 	v *meta.StateView, s *suspectExtent,
 ) ([]meta.InodeExtentPair, error) {
@@ -226,7 +226,7 @@ func (rep *LocalReplicaRepairer) ownPieces(
 	if err != nil {
 		return nil, err
 	}
-	if isShard { // other shards are rebuilt from all of it, whatever files name
+	if isShard { // a shard is always needed whole, to rebuild the others
 		if e, has := shard.ShardOn(placement.ShardNumber(s.id), rep.Self); has {
 			return []meta.InodeExtentPair{{Ino: meta.Striped, Extent: e}}, nil
 		}
@@ -240,6 +240,7 @@ func (rep *LocalReplicaRepairer) ownPieces(
 	}), nil
 }
 
+// coveredBlocks returns the number of distinct blocks in pieces of one extent.
 func coveredBlocks(list []meta.InodeExtentPair) uint32 {
 	var all blockset.Set
 	for _, piece := range list {
@@ -248,7 +249,7 @@ func coveredBlocks(list []meta.InodeExtentPair) uint32 {
 	return all.Len()
 }
 
-// lackingBlocks returns the blocks of pieces that a store in condition health does not have.
+// missingOrBadBlocks returns the blocks of pieces that health does not show as intact.
 func missingOrBadBlocks(pieces []meta.InodeExtentPair, health blockstore.ExtentHealth) (bad blockset.Set) {
 	good := health.Live.Minus(health.Bad)
 	for _, piece := range pieces {
@@ -259,7 +260,8 @@ func missingOrBadBlocks(pieces []meta.InodeExtentPair, health blockstore.ExtentH
 
 func blocksOf(e extent.Extent) blockset.Set { return blockset.Of(e.Span.First, e.Span.Count) }
 
-// blocksToMend returns the blocks to read and mend for those in bad that belong to e: in a sealed extent, whole runs.
+// blocksToFetch returns the blocks of e that are in bad. For an encrypted extent it rounds out to whole runs, which are
+// the unit of encryption.
 func blocksToFetch(bad blockset.Set, e extent.Extent) blockset.Set {
 	bad = bad.Intersect(blocksOf(e))
 	if l := e.Location; l.IsSealed() {
@@ -268,10 +270,10 @@ func blocksToFetch(bad blockset.Set, e extent.Extent) blockset.Set {
 	return bad
 }
 
-// fetchedBlocks is blocks that were read from other replicas.
+// fetchedBlocks holds blocks read from other replicas.
 type fetchedBlocks struct {
 	blocks blockset.Set
-	runs   map[uint32][]byte // bytes by first block; the runs are disjoint
+	runs   map[uint32][]byte // data by first block; the runs are disjoint
 }
 
 func (f *fetchedBlocks) add(r blockset.Run, b []byte) {
@@ -282,6 +284,7 @@ func (f *fetchedBlocks) add(r blockset.Run, b []byte) {
 	f.blocks = f.blocks.Add(r)
 }
 
+// repairPatch returns the patch that writes the fetched blocks to the local store.
 func (f *fetchedBlocks) repairPatch(
 	s *suspectExtent, pieces []meta.InodeExtentPair, health blockstore.ExtentHealth,
 ) blockstore.RepairPatch {
@@ -305,8 +308,8 @@ func (f *fetchedBlocks) repairPatch(
 	return p
 }
 
-// fetchBlocks reads the bad blocks from other replicas. The second result has the blocks without any good replica. err
-// says why further blocks could not be read now.
+// fetchBlocks reads the bad blocks from other replicas. lostBlocks have no intact replica. err is set if other blocks
+// could not be read for a reason that may be temporary.
 func (rep *LocalReplicaRepairer) fetchBlocks(
 	ctx context.Context, pieces []meta.InodeExtentPair, bad blockset.Set,
 ) (fetched fetchedBlocks, lostBlocks blockset.Set, err error) {
@@ -333,7 +336,7 @@ func (rep *LocalReplicaRepairer) withoutSelf(l placement.ExtentLocation) placeme
 	return withoutPeers(l, func(id cluster.PeerID) bool { return id == rep.Self })
 }
 
-// withoutPeers returns l without some peers. The shards of a stripe keep their numbers.
+// withoutPeers returns l without the excluded peers. In a stripe they become zero IDs, to keep the shard numbers.
 func withoutPeers(l placement.ExtentLocation, exclude func(cluster.PeerID) bool) placement.ExtentLocation {
 	if l.IsStriped() {
 		l.Peers = slices.Clone(l.Peers)
@@ -349,10 +352,11 @@ func withoutPeers(l placement.ExtentLocation, exclude func(cluster.PeerID) bool)
 	return l
 }
 
-// fetchRun reads a run of blocks from source, as the stores have them. If that fails because some blocks are lost, it
-// reads each half of the run separately. A sealed extent cannot be divided below blockstore.RunBlocks blocks. If the
-// other replicas together lack some block of such a unit, the unit is read from all replicas including this peer's,
-// whose copy of that block may be good.
+// fetchRun reads a run of raw blocks from source into fetched, and returns the blocks that are lost. It bisects the run
+// around corrupt blocks.
+//
+// An encrypted extent cannot be split below blockstore.RunBlocks. If source cannot supply such a unit, fetchRun tries
+// allReplicas, because the local replica may have the blocks that the others lack.
 func fetchRun(
 	ctx context.Context, read func(context.Context, blockstore.Span, placement.ExtentLocation, []byte) error,
 	id blockstore.ID, source, allReplicas placement.ExtentLocation, r blockset.Run, fetched *fetchedBlocks,
@@ -374,7 +378,7 @@ func fetchRun(
 		return nil, nil
 	case fault.KindOf(err) != fault.Damaged:
 		return nil, err
-	case s.Count <= unit || !errors.Is(err, fault.Corrupt): // each peer lacks some or all of it
+	case s.Count <= unit || !errors.Is(err, fault.Corrupt): // no holder has all of it
 		return blockset.Of(s.First, s.Count), nil
 	}
 
@@ -387,8 +391,8 @@ func fetchRun(
 	return left.Union(right), err
 }
 
-// deleteFreedBlocks deletes blocks that were healed although they had been freed meanwhile. Nobody else would delete
-// them again.
+// deleteFreedBlocks deletes the healed blocks that were freed while healing was in progress. They would otherwise leak,
+// because their regular deletion may already have run.
 func (rep *LocalReplicaRepairer) deleteFreedBlocks(ctx context.Context, s *suspectExtent, set blockset.Set) error {
 	v, err := rep.LatestView(ctx)
 	if err != nil {
@@ -398,7 +402,8 @@ func (rep *LocalReplicaRepairer) deleteFreedBlocks(ctx context.Context, s *suspe
 
 	for _, search := range []func() ([]meta.InodeExtentPair, error){
 		func() ([]meta.InodeExtentPair, error) { return refreshPieces(v, s.filePieces) },
-		func() ([]meta.InodeExtentPair, error) { return v.Pieces(s.id, s.ino, 0, meta.SizeMax) }, // before any deletion
+		// Search the whole file before deleting anything.
+		func() ([]meta.InodeExtentPair, error) { return v.Pieces(s.id, s.ino, 0, meta.SizeMax) },
 	} {
 		s.filePieces, err = search()
 		if err != nil {
@@ -420,8 +425,8 @@ func (rep *LocalReplicaRepairer) deleteFreedBlocks(ctx context.Context, s *suspe
 	return rep.Store.Delete(ctx, freed...)
 }
 
-// retireReplica removes this peer from the locations of the pieces, including those of other files. Before that it
-// reads every block from another peer. A shard moves to another peer.
+// retireReplica removes this peer as a holder of the extent in all files, after reading every block from other peers. A
+// shard is moved to another peer instead.
 func (rep *LocalReplicaRepairer) retireReplica(
 	ctx context.Context, v *meta.StateView, s *suspectExtent, pieces []meta.InodeExtentPair,
 ) (healOutcome, error) {
@@ -457,7 +462,7 @@ func (rep *LocalReplicaRepairer) retireReplica(
 	return outcomeRetired, nil
 }
 
-// allPieces returns the parts of an extent that this peer should hold for all files. pieces has those for one file.
+// allPieces extends pieces, which belong to one file, to this peer's pieces of the extent in all files.
 func (rep *LocalReplicaRepairer) allPieces(
 	v *meta.StateView, id blockstore.ID, pieces []meta.InodeExtentPair,
 ) ([]meta.InodeExtentPair, error) {
@@ -469,7 +474,7 @@ func (rep *LocalReplicaRepairer) allPieces(
 	return rep.piecesInAllMaps(v, id)
 }
 
-// piecesInAllMaps returns the same by a walk over all maps.
+// piecesInAllMaps scans all maps for this peer's pieces of an extent.
 func (rep *LocalReplicaRepairer) piecesInAllMaps(
 	v *meta.StateView, id blockstore.ID,
 ) (list []meta.InodeExtentPair, err error) {

@@ -6,17 +6,17 @@ import (
 	"dfs/blockstore"
 )
 
-// An extentSuspicionReason says why a LocalReplicaRepairer must look at an extent that is not in its table.
+// markKind says why an extent is in the overflow of a LocalReplicaRepairer.
 type markKind byte
 
 const (
-	markReported markKind = iota + 1 // it is not checked yet
-	markMissing                      // it is counted as bad, and the store's index shows that
-	markRotten                       // it is counted as bad, and only a read shows that
+	markReported markKind = iota + 1 // reported, but not checked yet
+	markMissing                      // counted as bad; visible in the store's index
+	markRotten                       // counted as bad; detectable only by a read
 )
 
 const (
-	markWords  = 1 << 20 // 8 MiB: among two million marks, six of a million other extents seem marked
+	markWords  = 1 << 20 // 8 MiB; six false positives per million lookups with two million marks
 	markHashes = 8
 )
 
@@ -25,6 +25,7 @@ var markSeed = maphash.MakeSeed()
 // suspectBloomFilter is a Bloom filter of marked extents. The zero value is empty, and takes no memory.
 type suspectBloomFilter []uint64
 
+// markBits returns the filter bits of a mark, derived by double hashing.
 func markBits(id blockstore.ID, kind markKind) (bits [markHashes]uint32) {
 	sum := maphash.Comparable(markSeed, struct {
 		blockstore.ID
@@ -62,12 +63,12 @@ func (f suspectBloomFilter) isCounted(id blockstore.ID) bool {
 	return f.has(id, markMissing) || f.has(id, markRotten)
 }
 
-// needsRead reports whether the store's index may be wrong about an extent.
+// needsRead reports whether an extent must be read to be checked, because the store's index does not show corruption.
 func (f suspectBloomFilter) needsRead(id blockstore.ID) bool {
 	return f.has(id, markReported) || f.has(id, markRotten)
 }
 
-// merge adds other marks, whose memory it may take over. It reports whether any of them was new.
+// merge adds the marks of other, and may take over its memory. It reports whether any mark was new.
 func (f *suspectBloomFilter) merge(other suspectBloomFilter) (grown bool) {
 	if *f == nil {
 		*f = other

@@ -13,35 +13,36 @@ import (
 	"dfs/net/cluster"
 )
 
-// BadReplicaEvent is an event in the life of one bad replica.
+// BadReplicaEvent reports a change in the state of a bad replica.
 type BadReplicaEvent struct {
 	State  BadReplicaState
 	Ino    meta.Ino
 	Extent blockstore.ID
-	Off    int64  // of the first bad block in the file
-	Blocks uint32 // number of blocks that are bad, or were
+	Off    int64  // file offset of the first bad block
+	Blocks uint32 // number of affected blocks
 }
 
 // BadReplicaState is the state of a bad replica.
 type BadReplicaState string
 
 const (
-	Rotten  BadReplicaState = "rotten"  // found: bytes or checksums are wrong
-	Missing BadReplicaState = "missing" // found: blocks are missing
+	Rotten  BadReplicaState = "rotten"  // data or checksums are corrupt
+	Missing BadReplicaState = "missing" // blocks are missing from the store
 	Healed  BadReplicaState = "healed"  // the replica is good again
-	Retired BadReplicaState = "retired" // this store accepts no bytes, so the replica is made elsewhere
+	Retired BadReplicaState = "retired" // the store is full or read-only, so the replica moves elsewhere
 	Damaged BadReplicaState = "damaged" // some blocks have no good replica, here or elsewhere
 )
 
-// HealStats is the number of findings of a LocalReplicaRepairer since it began.
+// HealStats counts the bad replicas that a LocalReplicaRepairer has found since it started.
 type HealStats struct {
-	Rotten, Missing, Healed, Retired uint64 // replicas
+	Rotten, Missing, Healed, Retired uint64 // cumulative counts of replicas
 	Waiting                          int    // found and not healed yet
-	Damaged                          int    // of those, the ones without a good replica anywhere
-	UnreadableBytes                  int64  // this peer's share of the bytes in them that no peer can supply now
+	Damaged                          int    // subset of Waiting with no intact replica anywhere
+	UnreadableBytes                  int64  // this peer's share of the bytes that no peer can serve now
 }
 
-// noteRot records whether only a read can clear a suspect. Known rot stays so while its disk is away.
+// updateRotState records whether the suspect is corrupt rather than just missing. Only a successful read clears known
+// corruption, so it persists while the disk is offline.
 func (s *suspectExtent) updateRotState(health blockstore.ExtentHealth) {
 	s.mayBeRotten = len(health.Bad) > 0 || s.reportedState == Rotten
 	if s.mayBeRotten && s.reportedState == Missing {
@@ -49,7 +50,7 @@ func (s *suspectExtent) updateRotState(health blockstore.ExtentHealth) {
 	}
 }
 
-// reportBadReplica reports a bad replica once.
+// reportBadReplica counts and reports a bad replica, unless it has been reported before.
 func (rep *LocalReplicaRepairer) reportBadReplica(
 	s *suspectExtent, pieces []meta.InodeExtentPair, bad blockset.Set, health blockstore.ExtentHealth,
 ) {
@@ -75,8 +76,8 @@ func (rep *LocalReplicaRepairer) reportBadReplica(
 	rep.emitEvent(s, state, pieces, bad)
 }
 
-// noteUnreadable records the blocks of a suspect that could not be fetched. Every holder lacks those in lostBlocks, and
-// counts its share of them. The others are on peers that do not answer.
+// noteUnreadable records the blocks of a suspect that could not be fetched. Every holder reports lostBlocks, so each
+// counts only its share of them. unreachableBlocks are on peers that do not respond, and count in full.
 func (rep *LocalReplicaRepairer) noteUnreadable(
 	s *suspectExtent, e extent.Extent, bad, lostBlocks, unreachableBlocks blockset.Set,
 ) {
@@ -90,7 +91,8 @@ func (rep *LocalReplicaRepairer) noteUnreadable(
 		int64(unreachableBlocks.Len())*blockstore.Size
 }
 
-// countedByOthers reports whether e is parity, and the peers of all data shards are there to count their own losses.
+// countedByDataShards reports whether e is a parity shard and the holders of all data shards are alive. Those holders
+// then count the lost data themselves.
 func (rep *LocalReplicaRepairer) countedByDataShards(e extent.Extent) bool {
 	l := e.Location
 	if !l.IsStriped() || placement.ShardNumber(e.Span.Extent) < int(l.Data) {
@@ -100,7 +102,7 @@ func (rep *LocalReplicaRepairer) countedByDataShards(e extent.Extent) bool {
 	return !slices.ContainsFunc(l.Peers[:l.Data], func(id cluster.PeerID) bool { return !slices.Contains(alive, id) })
 }
 
-// reportDamage notes that blocks are lost everywhere, and reports that once.
+// reportDamage records blocks that are lost on all holders, and emits an event the first time.
 func (rep *LocalReplicaRepairer) reportDamage(
 	s *suspectExtent, pieces []meta.InodeExtentPair, lostBlocks blockset.Set,
 ) {
@@ -131,10 +133,11 @@ func (rep *LocalReplicaRepairer) reportDamage(
 	}
 }
 
+// emitEvent logs a suspect's new state, and passes it to OnEvent.
 func (rep *LocalReplicaRepairer) emitEvent(
 	s *suspectExtent, state BadReplicaState, pieces []meta.InodeExtentPair, bad blockset.Set,
 ) {
-	if s.countedBefore || (s.inRecount && s.reportedState != Rotten) { // there may be millions
+	if s.countedBefore || (s.inRecount && s.reportedState != Rotten) { // a recount could emit millions of events
 		return
 	}
 

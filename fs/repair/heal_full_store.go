@@ -8,7 +8,7 @@ import (
 	"dfs/fs/extent"
 )
 
-// fullDuration is how long a store counts as full after it has refused healed blocks.
+// fullDuration is how long the store is assumed to be full after it rejects healed blocks.
 const fullDuration = 5 * time.Second
 
 func (rep *LocalReplicaRepairer) noteStoreFull() {
@@ -18,8 +18,9 @@ func (rep *LocalReplicaRepairer) noteStoreFull() {
 	rep.fullUntil = now.Add(fullDuration)
 }
 
-// isRebuildUseless reports whether e is a shard that the store would refuse, and that the indexes of other peers show
-// to be readable. Otherwise each recount would fetch several times the size of an absent disk, and discard it.
+// isRebuildUseless reports whether e is a shard that the full store would reject, and whose stripe is still readable
+// according to the other peers' indexes. Without this check, each recount would fetch and discard several times the
+// contents of an offline disk.
 func (rep *LocalReplicaRepairer) isRebuildUseless(ctx context.Context, e extent.Extent) bool {
 	now := rep.now()
 	rep.mu.Lock()

@@ -13,7 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-// Three peers hold stripes of 2+1. One loses its disk, so no peer has room for its shards.
+// Three peers hold 2+1 stripes. One loses its disk, and no peer has space for its shards.
 func TestShardsWithoutRoomAreNotFetched(t *testing.T) {
 	const shards = 6
 	r := newRig(t, 3)

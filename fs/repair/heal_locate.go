@@ -20,15 +20,16 @@ func newSuspect(piece meta.InodeExtentPair) *suspectExtent {
 	return s
 }
 
-// isWhole reports whether a piece is known to be all of its extent. Only sealed extents have their length in the map.
+// isWhole reports whether a piece is known to cover its whole extent. Maps record the length only for encrypted
+// extents.
 func isWhole(piece meta.InodeExtentPair) bool {
 	return piece.Extent.Location.IsSealed() && piece.Extent.Span.Count == piece.Extent.Location.Blocks
 }
 
-// locatePieces finds the pieces that suspects have in their files. It reads a file's map at most once for all of them.
+// locatePieces sets filePieces of each suspect, reading each file's map at most once.
 //
-// It replaces a shadow by its live file, if that places the rest of the extent here. Only the live map tells of these
-// blocks, while those of the shadow are counted as shared.
+// If a suspect's file is a snapshot's shadow, and the live file also has pieces of the extent on this peer, the suspect
+// switches to the live file. Only the live map lists those blocks, whereas reference counts cover the shadow's.
 func (rep *LocalReplicaRepairer) locatePieces(
 	v *meta.StateView, list []*suspectExtent, healths []blockstore.ExtentHealth,
 ) error {
@@ -78,7 +79,8 @@ func (rep *LocalReplicaRepairer) isHolderOf(piece meta.InodeExtentPair) bool {
 	return slices.Contains(piece.Extent.Location.Peers, rep.Self)
 }
 
-// locateQuickly looks where the pieces were last, and where the extent was written. It reports whether that sufficed.
+// locateQuickly looks for the pieces at their last known offsets, and at the offset in the extent's header. It reports
+// whether a scan of the file's map can be skipped.
 func (s *suspectExtent) locateQuickly(
 	v *meta.StateView, health blockstore.ExtentHealth,
 ) (found bool, err error) {
@@ -106,7 +108,7 @@ func (s *suspectExtent) locateQuickly(
 	return found, err
 }
 
-// refreshPieces returns the parts of pieces that v still has in the same places.
+// refreshPieces returns the parts of pieces that are still at the same file offsets in v.
 func refreshPieces(
 	v *meta.StateView, pieces []meta.InodeExtentPair,
 ) (list []meta.InodeExtentPair, err error) {
@@ -120,7 +122,7 @@ func refreshPieces(
 	return list, nil
 }
 
-// collectPieces appends the records of a file to the lists of their extents. It ignores extents without a list.
+// collectPieces scans a file's map, and appends each record to pieces if its extent is already a key there.
 func collectPieces(v *meta.StateView, ino meta.Ino, pieces map[blockstore.ID][]meta.InodeExtentPair) error {
 	for pos, step := (meta.ExtentScanCursor{Ino: ino}), 2; ; step = min(2*step, WalkStep) { // most files are small
 		found, next, done, err := v.Replicas(cluster.PeerID{}, pos, step)

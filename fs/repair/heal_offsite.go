@@ -8,11 +8,11 @@ import (
 	"dfs/fs/meta"
 )
 
-// renewalDelay is the time for which old bytes of a far state must have been lost, before the state is replaced.
+// snapshotLossDelay is how long blocks of an off-site snapshot must stay lost before the snapshot is replaced.
 const snapshotLossDelay = 5 * time.Second
 
-// renewFarState asks for the next far state if a suspect has lost blocks that only the present one needs. Nothing else
-// ends that damage: no peer has the blocks, and no file is left that people could delete.
+// replaceDamagedSnapshot requests a new off-site snapshot if the suspect has lost blocks that only the current one
+// needs. Nothing else can clear that damage: no peer has the blocks, and there is no file that a user could delete.
 func (rep *LocalReplicaRepairer) replaceDamagedSnapshot(
 	ctx context.Context, v *meta.StateView, s *suspectExtent, pieces []meta.InodeExtentPair,
 ) error {
@@ -23,11 +23,12 @@ func (rep *LocalReplicaRepairer) replaceDamagedSnapshot(
 	return err
 }
 
+// hasLostSnapshotBlocks reports whether the suspect has a confirmed loss that a new off-site snapshot would clear.
 func (rep *LocalReplicaRepairer) hasLostSnapshotBlocks(
 	v *meta.StateView, s *suspectExtent, pieces []meta.InodeExtentPair,
 ) (bool, error) {
 	lost := rep.LostBlocks(s.id, snapshotLossDelay)
-	// The last recount had it too.
+	// For a suspect in the overflow, the previous recount serves as the first sighting of the loss.
 	if s.countedBefore && rep.now().Sub(rep.overflow.lastRecountEnd) >= snapshotLossDelay &&
 		rep.overflow.recountsSinceChange > 0 {
 		lost = s.lostBlocks
@@ -36,7 +37,7 @@ func (rep *LocalReplicaRepairer) hasLostSnapshotBlocks(
 	rep.viewMu.Lock()
 	defer rep.viewMu.Unlock()
 	if f, err := v.FarStates(); err != nil || len(f.List) != 1 || f.Wanted || f.Current {
-		return false, err // there is none, or the next one is on its way or would be the same
+		return false, err // no snapshot, or the next one is already due or would be identical
 	}
 	isOffsiteOnly, err := v.OnlyInFarStates()
 	return slices.ContainsFunc(pieces, func(piece meta.InodeExtentPair) bool {

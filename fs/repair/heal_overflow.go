@@ -15,38 +15,38 @@ var recountStep = caps.New("records in a step of a recount", WalkStep, 16)
 
 const (
 	recountPauseRatio = 20            // the pause after a recount, as a multiple of its duration
-	recountPauseMax   = 6 * time.Hour // the longest such pause
+	recountPauseMax   = 6 * time.Hour // upper limit of that pause
 )
 
-// healQueueOverflow stands for the suspects that have no room in a LocalReplicaRepairer's table. They are marked and
-// counted, in memory of a fixed size. A recount walks over the maps, tries to heal each marked extent, and replaces
-// marks and counts.
+// suspectOverflow tracks, in constant memory, the suspects that do not fit into the table of a LocalReplicaRepairer. It
+// keeps only a Bloom filter and totals. A recount scans the maps, tries to heal each extent in the filter, and then
+// replaces the filter and the totals.
 type suspectOverflow struct {
 	marks               suspectBloomFilter
 	count               badReplicaCounts
-	needsRecount        bool // a recount may find something that the last one has not found
-	recountsSinceChange int  // recounts since the last change
+	needsRecount        bool // something has changed since the last recount began
+	recountsSinceChange int  // determines the backoff
 	lastRecountEnd      time.Time
 	lastRecountTime     time.Duration
 	recount             *recountPass // nil between two recounts; only Run changes it
 }
 
-// overflowHealPass is a walk over the marked extents.
+// recountPass is the state of a running recount.
 type recountPass struct {
-	unhealedMarks suspectBloomFilter // extents that it could not heal
-	count         badReplicaCounts   // of those
-	newMarks      suspectBloomFilter // extents that were marked since it began
-	followsChange bool
+	unhealedMarks suspectBloomFilter // extents that are still bad
+	count         badReplicaCounts   // totals of unhealedMarks
+	newMarks      suspectBloomFilter // extents marked since the recount began
+	followsChange bool               // triggered by needsRecount, not by the timer
 
 	// Only Run uses these fields.
 	began, resumeAt time.Time
 	pos             meta.ExtentScanCursor
-	done            bool             // pos is the end
-	queue           []*suspectExtent // the unchecked ones before pos
-	needsSurvey     bool             // it has left extents to the survey
+	done            bool             // the scan has reached the end
+	queue           []*suspectExtent // suspects found before pos, and not checked yet
+	needsSurvey     bool             // some extents were left to MissingReplicaDetector
 }
 
-// badReplicaCounts is a sum of bad replicas, see HealStats.
+// badReplicaCounts holds totals over bad replicas; see HealStats.
 type badReplicaCounts struct {
 	waiting, damaged int
 	unreadableBytes  int64
@@ -62,13 +62,14 @@ func (c *badReplicaCounts) add(s *suspectExtent) {
 	c.unreadableBytes += s.unreadableBytes
 }
 
+// atLeast returns the field-wise maximum of c and other.
 func (c badReplicaCounts) atLeast(other badReplicaCounts) badReplicaCounts {
 	return badReplicaCounts{max(c.waiting, other.waiting), max(c.damaged, other.damaged),
 		max(c.unreadableBytes, other.unreadableBytes)}
 }
 
-// isBad reports whether s counts as a bad replica. Rot counts before it is reported, because a rotten header leaves the
-// file unknown until the next walk.
+// isBad reports whether s counts as a bad replica. Corruption counts even before its event is emitted, because a
+// corrupt header leaves the file unknown until the next scan.
 func (s *suspectExtent) isBad() bool { return s.reportedState != "" || s.knownMissing || s.mayBeRotten }
 
 func (s *suspectExtent) markKind() markKind {
@@ -81,7 +82,7 @@ func (s *suspectExtent) markKind() markKind {
 	return markMissing
 }
 
-// moveToOverflowLocked leaves a suspect to the recounts.
+// moveToOverflowLocked marks and counts a suspect in the overflow, where recounts will retry it.
 func (rep *LocalReplicaRepairer) moveToOverflowLocked(s *suspectExtent) {
 	overflow := &rep.overflow
 	if overflow.recount != nil {
@@ -92,7 +93,7 @@ func (rep *LocalReplicaRepairer) moveToOverflowLocked(s *suspectExtent) {
 	}
 
 	if !overflow.marks.isCounted(s.id) {
-		if s.knownMissing && s.reportedState == "" { // its first try may be an hour away
+		if s.knownMissing && s.reportedState == "" { // count it now: its first try may be an hour away
 			rep.stats.Missing++
 			s.unreadableBytes = s.estimatedUnreadable
 		}
@@ -106,7 +107,7 @@ func (rep *LocalReplicaRepairer) moveToOverflowLocked(s *suspectExtent) {
 	}
 }
 
-// recountDue returns the recount that has work now, or else the time until there may be one.
+// recountDue returns the recount to advance, starting one if it is due. Otherwise it returns nil and the time to wait.
 func (rep *LocalReplicaRepairer) recountDue() (*recountPass, time.Duration) {
 	now := rep.now()
 	rep.mu.Lock()
@@ -136,7 +137,7 @@ func (rep *LocalReplicaRepairer) recountDue() (*recountPass, time.Duration) {
 	return overflow.recount, 0
 }
 
-// advanceRecount does a small part of a recount, so that the table's suspects need not wait for its end.
+// advanceRecount runs one short step of a recount, so that suspects in the table are served in between.
 func (rep *LocalReplicaRepairer) advanceRecount(ctx context.Context, pass *recountPass) {
 	var err error
 	switch n := min(len(pass.queue), healBatch); {
@@ -161,7 +162,7 @@ func (rep *LocalReplicaRepairer) advanceRecount(ctx context.Context, pass *recou
 	}
 }
 
-// queueMarked makes suspects of the marked extents among the next records.
+// queueMarked scans the next page of records, and queues a suspect for each marked extent.
 func (rep *LocalReplicaRepairer) queueMarked(ctx context.Context, pass *recountPass) error {
 	v, err := rep.LatestView(ctx)
 	if err != nil {
@@ -184,7 +185,7 @@ func (rep *LocalReplicaRepairer) queueMarked(ctx context.Context, pass *recountP
 			queueIndex[s.id] = len(queue)
 			queue = append(queue, s)
 		} else if shared, err := isShared(v, found[i]); err == nil && !shared {
-			queue[at] = s // the better file, as in findFiles
+			queue[at] = s // prefer the file with unshared pieces, as findFiles does
 		}
 	}
 
@@ -196,8 +197,9 @@ func (rep *LocalReplicaRepairer) queueMarked(ctx context.Context, pass *recountP
 	return err
 }
 
-// filterMarked returns a suspect for each piece that needs a check, and nil for the others. It reads no blocks, so a
-// disk that has returned costs little. It leaves missing pieces that another peer has to the survey.
+// filterMarked returns a slice parallel to pieces, with a suspect for each piece that needs a check and nil for the
+// rest. It reads only indexes, so clearing a returned disk is cheap. Missing pieces that exist on another peer are left
+// to the survey.
 func (rep *LocalReplicaRepairer) filterMarked(
 	ctx context.Context, v *meta.StateView, pass *recountPass, pieces []meta.InodeExtentPair,
 ) []*suspectExtent {
@@ -206,7 +208,7 @@ func (rep *LocalReplicaRepairer) filterMarked(
 	var markedIndexes []int
 	for i, piece := range pieces {
 		s, seen := rep.markedSuspect(pass, piece)
-		if seen && isWhole(piece) { // the filter errs, unless a second record names the extent
+		if seen && isWhole(piece) { // a false positive, unless a second record shares the extent
 			shared, err := isShared(v, piece)
 			seen = shared || err != nil
 		}
@@ -234,7 +236,8 @@ func (rep *LocalReplicaRepairer) filterMarked(
 	return list
 }
 
-// markedSuspect returns a suspect for a marked extent, or nil. seen says that w may have counted it.
+// markedSuspect returns a suspect if the piece's extent is marked, and otherwise nil. seen reports that this pass may
+// already have counted the extent.
 func (rep *LocalReplicaRepairer) markedSuspect(
 	pass *recountPass, piece meta.InodeExtentPair,
 ) (s *suspectExtent, seen bool) {
@@ -253,7 +256,7 @@ func (rep *LocalReplicaRepairer) markedSuspect(
 	s.foundByWalk = true
 	s.mayBeRotten = needsRead
 	if counted {
-		// It is not reported again.
+		// Suppress a duplicate event.
 		s.reportedState = Missing
 		s.countedBefore = true
 	}
@@ -263,7 +266,7 @@ func (rep *LocalReplicaRepairer) markedSuspect(
 	return s, pass.unhealedMarks.isCounted(id)
 }
 
-// recordRecountOutcome is recordOutcome for a suspect of a recount.
+// recordRecountOutcome counts the outcome for a suspect of a recount, and marks it again if it is still bad.
 func (rep *LocalReplicaRepairer) recordRecountOutcome(pass *recountPass, s *suspectExtent, outcome healOutcome) {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
@@ -274,9 +277,10 @@ func (rep *LocalReplicaRepairer) recordRecountOutcome(pass *recountPass, s *susp
 	}
 }
 
+// endRecount replaces the overflow's filter and totals with those of the finished pass.
 func (rep *LocalReplicaRepairer) endRecount(pass *recountPass) {
 	if pass.needsSurvey {
-		rep.RequestSurvey() // before the counts fall
+		rep.RequestSurvey() // first, so that the peer never looks healthy in between
 	}
 
 	now := rep.now()
@@ -284,7 +288,7 @@ func (rep *LocalReplicaRepairer) endRecount(pass *recountPass) {
 	defer rep.mu.Unlock()
 	overflow := &rep.overflow
 	if pass.unhealedMarks.merge(pass.newMarks) {
-		overflow.needsRecount = true // the walk has missed some, so the old counts stay
+		overflow.needsRecount = true // the scan missed some new marks, so keep the old totals
 	} else {
 		overflow.count = pass.count
 	}

@@ -13,7 +13,7 @@ import (
 	"dfs/fs/repair"
 )
 
-// unpluggableStore is a store whose disk can be away.
+// unpluggableStore is a store whose disk can go offline.
 type unpluggableStore struct {
 	repair.HealableStore
 	away atomic.Bool
@@ -56,7 +56,7 @@ func TestRotIsRememberedWhileItsDiskIsAway(t *testing.T) {
 	healer.requireReadable(largeFile)
 }
 
-// Lost parity counts only in place of a data shard whose peer cannot count it.
+// A lost parity shard counts as unreadable data only if the holder of a data shard is offline.
 func TestLostParityDoesNotCountAsUnreadableData(t *testing.T) {
 	r, inos, _ := newStripedRig(t, 6)
 	v := r.metaView()
@@ -100,7 +100,7 @@ func TestLossCountsInFullWhileTheOtherHolderIsOff(t *testing.T) {
 	}
 }
 
-// rottenHeaderStore is a store whose extents do not tell their files.
+// rottenHeaderStore is a store whose extent headers are unreadable, so their files are unknown.
 type rottenHeaderStore struct{ repair.HealableStore }
 
 func (r rottenHeaderStore) Examine(ctx context.Context, id blockstore.ID) (blockstore.ExtentHealth, error) {

@@ -22,7 +22,7 @@ import (
 type fullStore struct {
 	repair.HealableStore
 	mu       sync.Mutex
-	failKind fault.Kind // the error; Other means that it accepts them
+	failKind fault.Kind // the error to return; Other accepts patches
 }
 
 func (f *fullStore) Mend(ctx context.Context, p blockstore.RepairPatch) error {
@@ -97,7 +97,7 @@ func (h *healerFixture) advanceUntilIdle(d time.Duration) {
 	h.mu.Lock()
 	h.now = h.now.Add(d)
 	h.mu.Unlock()
-	for range 2 { // a turn from before the clock was set does not count
+	for range 2 { // ignore an iteration that began before the clock moved
 		wakeup := <-h.wakeups
 		wakeup <- time.Time{}
 	}
@@ -149,7 +149,7 @@ func TestRottenAndMissingReplicasAreHealed(t *testing.T) {
 		if i%2 == 0 {
 			r.stores[0].Rot(e.Span.Extent, e.Span.First)
 		} else {
-			r.stores[0].Lose(e.Span.Extent) // its note is lost, too, so a walk finds the file
+			r.stores[0].Lose(e.Span.Extent) // the header is lost too, so a scan must find the file
 		}
 		healer.Suspect(e.Span.Extent, 0)
 	}
@@ -257,7 +257,7 @@ func TestHealingWaitsForPeers(t *testing.T) {
 	healer.requireEvents(repair.Rotten, repair.Healed)
 }
 
-// A store that accepts no bytes gives up its replica only if another one was read completely.
+// A full store drops its replica only after another replica has been read completely.
 func TestFullStoreRetiresItsRottenReplica(t *testing.T) {
 	r := newRig(t, 3)
 	ino := r.createFile("f", placement.Layout{Copies: 2})

@@ -13,11 +13,11 @@ import (
 	"dfs/net/cluster"
 )
 
-// ClusterHooks tells the jobs of this package and of package rewrite about the cluster.
+// ClusterHooks connects the jobs of this package and of package rewrite to the rest of the peer.
 type ClusterHooks struct {
-	Roster       func() cluster.View       // the members, without what the pool has learned about them
+	Roster       func() cluster.View       // the members, without the pool's own observations
 	Safety       func() meta.SafetySummary // zero while the state cannot be read
-	MetadataFull func() bool               // the disks of the metadata are so full that new names are refused
+	MetadataFull func() bool               // the metadata disks are too full to create files
 	Event        func(kind, text string, pairs ...any)
 	ProposeFact  func(context.Context, state.ClusterFactOp) ([]byte, error)
 
@@ -25,22 +25,24 @@ type ClusterHooks struct {
 	FreeableSpace trash.FreedSpaceEstimator
 
 	Sessions    func() ([]state.Session, error)
-	Reports     func() []PeerSyncWatermarks      // the peers' latest reports in this term
-	FirstUnseen func() map[cluster.PeerID]uint64 // AbsentSession.Unseen of each member; 0 if it is not absent
+	Reports     func() []PeerSyncWatermarks      // each peer's latest report in this term
+	FirstUnseen func() map[cluster.PeerID]uint64 // AbsentSession.FirstUnseen by member; 0 if present
 
 	AskForReports func(index uint64) // raft.Group.RequestReports
 
-	WithMountsFlushed func(context.Context, func() error) (missed []string, err error)         // drive.ClusterFlusher.Hold
-	AwaitLogReplicas  func(context.Context, uint64, func([]cluster.PeerID) bool) (bool, error) // drive.LogReplicaWaiter.Await
+	// WithMountsFlushed is drive.ClusterFlusher.Hold.
+	WithMountsFlushed func(context.Context, func() error) (missed []string, err error)
+	// AwaitLogReplicas is drive.LogReplicaWaiter.Await.
+	AwaitLogReplicas func(context.Context, uint64, func([]cluster.PeerID) bool) (bool, error)
 }
 
-// Jobs is the background work of a Repairer.
+// Jobs schedules the background work of a Repairer.
 type Jobs struct {
-	// Progress measures the bytes that lack copies. Every peer sees them in its own state, so each can report the
-	// progress of the repair, whoever leads.
+	// Progress tracks the under-replicated bytes. Each peer computes it from its own copy of the state, so any peer can
+	// report repair progress.
 	Progress job.ProgressMeter
 	Trash    trash.LateWriteCandidates // must be subscribed to the state
-	Offsite  OffsiteBacklogs           // likewise
+	Offsite  OffsiteBacklogs           // must be subscribed to the state
 
 	repairer  *Repairer
 	hooks     ClusterHooks
@@ -48,7 +50,7 @@ type Jobs struct {
 	isStuck   atomic.Bool
 	noSpace   noSpaceBackoff // used only by copiesJob
 
-	reportedStuck atomic.Bool // this peer has reported a stuck repair, and not yet its end
+	reportedStuck atomic.Bool // "repair stuck" was emitted, and "repair done" not yet
 
 	mu      sync.Mutex
 	episode repairEpisode

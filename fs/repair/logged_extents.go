@@ -15,8 +15,8 @@ import (
 	"dfs/net/fault"
 )
 
-// RaftLogExtentFlusher puts logged extents into a peer's own store, and confirms them. The state keeps their bytes
-// until then.
+// RaftLogExtentFlusher writes logged extents (small extents whose data travels in the Raft log) to the local store, and
+// confirms them. The replicated state keeps their data until then.
 type RaftLogExtentFlusher struct {
 	Self  cluster.PeerID
 	View  func() (*meta.StateView, error)
@@ -26,16 +26,17 @@ type RaftLogExtentFlusher struct {
 	}
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 
-	storedIndex  uint64 // no extent of an entry up to this index waits for this peer
+	storedIndex  uint64 // all extents logged up to this index are stored
 	storeRefused atomic.Bool
 }
 
-// Refused reports whether the store has refused an extent in the last pass.
+// Refused reports whether the store rejected an extent in the last pass.
 func (f *RaftLogExtentFlusher) Refused() bool { return f.storeRefused.Load() }
 
-// StorePending stores the logged extents that wait for this peer. It returns the index up to which freed blocks may be
-// deleted: a block that is deleted before its extent is put would stay in the store. A store that refuses extents may
-// need room, so it does not hold deletions back. Two passes must not overlap.
+// StorePending stores the logged extents that are assigned to this peer. Calls must not overlap.
+//
+// It returns the log index up to which freed blocks may be deleted: deleting a block before its extent is stored would
+// leak it. Deletions are not held back if the store rejects extents, because it may need the space.
 func (f *RaftLogExtentFlusher) StorePending(ctx context.Context) (deletable uint64, err error) {
 	v, err := f.View()
 	if err != nil {
@@ -49,7 +50,7 @@ func (f *RaftLogExtentFlusher) StorePending(ctx context.Context) (deletable uint
 	}
 	v.Close()
 
-	// An extent is confirmed only when it is on disk, because the state then drops its bytes.
+	// Sync before confirming, because the confirmation drops the data from the state.
 	if len(ids) > 0 {
 		var syncErr error
 		ids, syncErr = f.sync(ctx, ids)
@@ -66,7 +67,8 @@ func (f *RaftLogExtentFlusher) StorePending(ctx context.Context) (deletable uint
 	return index, err
 }
 
-// putAwaited returns the extents that the store has accepted, also after an error.
+// putPending writes this peer's pending logged extents to the store. It returns those that the store accepted, even on
+// error.
 func (f *RaftLogExtentFlusher) putPending(
 	ctx context.Context, v *meta.StateView,
 ) (ids []blockstore.ID, failure error) {
@@ -99,7 +101,8 @@ func (f *RaftLogExtentFlusher) putPending(
 	return ids, failure
 }
 
-// sync returns those of the extents that are on disk. A sync also succeeds if a disk was lost since the put.
+// sync syncs the store, and returns the extents that are now durable. It looks each one up, because Sync also succeeds
+// if a disk was lost after the Put.
 func (f *RaftLogExtentFlusher) sync(ctx context.Context, ids []blockstore.ID) (durable []blockstore.ID, err error) {
 	if err := f.Store.Sync(ctx); err != nil {
 		return nil, err
@@ -117,7 +120,7 @@ func (f *RaftLogExtentFlusher) sync(ctx context.Context, ids []blockstore.ID) (d
 	return durable, nil
 }
 
-// confirmStored proposes that the extents no longer wait for a peer.
+// confirmStored records in the log that the extents no longer wait for peer p.
 func confirmStored(
 	ctx context.Context, propose func(context.Context, meta.Op) (meta.Result, error), p cluster.PeerID,
 	ids []blockstore.ID,
@@ -130,7 +133,7 @@ func confirmStored(
 	return nil
 }
 
-// loggedJob drops logged extents that wait for former members.
+// loggedExtentsJob releases logged extents that are still waiting for former members.
 func (j *Jobs) loggedExtentsJob() job.Job {
 	return job.Job{
 		Name:    "logged extents",
@@ -142,8 +145,8 @@ func (j *Jobs) loggedExtentsJob() job.Job {
 	}
 }
 
-// ExcuseFormerPeers stops waiting for removed and lost peers to store logged extents. But if no peer has stored an
-// extent, the state may have its only copy, and keeps it for as long as a file uses it.
+// StopWaitingForFormerPeers confirms logged extents on behalf of removed and lost peers. It skips an extent that no
+// peer has stored and that a file still uses, because the state may hold its only copy.
 func (rp *Repairer) StopWaitingForFormerPeers(ctx context.Context) error {
 	byPeer, err := rp.extentsOfFormerPeers()
 	for p, ids := range byPeer {
@@ -152,6 +155,7 @@ func (rp *Repairer) StopWaitingForFormerPeers(ctx context.Context) error {
 	return err
 }
 
+// extentsOfFormerPeers returns, for each former member, the logged extents that can stop waiting for it.
 func (rp *Repairer) extentsOfFormerPeers() (map[cluster.PeerID][]blockstore.ID, error) {
 	v, err := rp.opts.View()
 	if err != nil {

@@ -86,7 +86,7 @@ func newLoggedExtentRig(t *testing.T) (r *repairRig, ino meta.Ino, data []byte, 
 	return r, ino, data, r.extents(ino)[0].Location.Peers
 }
 
-// The state keeps a logged extent for an absent peer, however long that takes. No check counts it as lost.
+// The state keeps a logged extent for as long as its peer is offline, and no check counts it as lost.
 func TestLoggedExtentWaitsForAnAbsentPeer(t *testing.T) {
 	r, ino, data, holders := newLoggedExtentRig(t)
 	i := slices.Index(r.ids, holders[0])
@@ -144,7 +144,7 @@ func TestLoggedExtentOutlivesItsPeers(t *testing.T) {
 	}
 }
 
-// A store that is full leaves the location, so that another peer gets the copy.
+// A peer with a full store is removed as a holder, so that another peer gets the replica.
 func TestLoggedExtentMovesOffFullPeer(t *testing.T) {
 	r, ino, data, holders := newLoggedExtentRig(t)
 	i := slices.Index(r.ids, holders[0])

@@ -13,36 +13,36 @@ import (
 	"dfs/net/fault"
 )
 
-// LostFileTailChecker does a peer's part in mending the files whose unsynced ends a power cut has taken; see
+// LostFileTailChecker runs this peer's side of the recovery of files that lost their unsynced tail in a power cut; see
 // meta.PowerCutTailCheck. All fields are required.
 type LostFileTailChecker struct {
 	Self             cluster.PeerID
 	View             func() (*meta.StateView, error)
 	Store            IndexedStore
-	AllDisksReadable func() bool // no disk is away or unreadable, so an extent that Store lacks will not come back
+	AllDisksReadable func() bool // if true, an extent missing from Store is gone for good
 	Propose          func(context.Context, meta.Op) (meta.Result, error)
 	Recall           func(ctx context.Context, session uint64, ino meta.Ino) error
 }
 
-// BeginChecks begins the checks after a start. It must succeed before the StartupVerifier runs, and before this peer
-// reports that it has synced anything. Afterwards the state no longer knows which bytes were unsynced.
+// BeginChecks starts the tail checks after a restart. It must succeed before StartupVerifier runs and before this peer
+// reports any sync progress, because the state then forgets which data was unsynced.
 func (c *LostFileTailChecker) BeginChecks(ctx context.Context) error {
 	_, err := c.filterFiles((*meta.StateView).UnsyncedInos, func(ino meta.Ino) (bool, error) {
 		_, err := c.proposePlanned(ctx, ino, c.firstReports)
 		if errors.Is(err, fault.Conflict) {
-			err = nil // another peer has begun the check, or a program is writing to the file
+			err = nil // another peer started the check, or the file is being written
 		}
 		return false, err
 	})
 	return err
 }
 
-// endSteps is the number of steps that a check usually needs at most: to report, to cut, to report the pieces that the
-// cut has moved to a shadow, and to finish.
+// tailCheckStepsMax covers the usual steps of a check: report, truncate, report the pieces that the truncation moved to
+// a shadow file, and finish.
 const tailCheckStepsMax = 4
 
-// ContinueChecks answers the checks that wait for this peer, and removes lost pieces from their files. It returns those
-// files, also after an error.
+// ContinueChecks advances the checks that are waiting for this peer, and removes lost pieces from their files. It
+// returns the files that it changed, even on error.
 func (c *LostFileTailChecker) ContinueChecks(ctx context.Context) (shortened []meta.Ino, err error) {
 	return c.filterFiles((*meta.StateView).FilesWithTailChecks, func(ino meta.Ino) (changed bool, _ error) {
 		for range tailCheckStepsMax {
@@ -58,8 +58,8 @@ func (c *LostFileTailChecker) ContinueChecks(ctx context.Context) (shortened []m
 
 func changesFile(op meta.Op) bool { return meta.TraitsOf(op).Effect == meta.Contents }
 
-// filterFiles returns the listed files for which fn returns true. It makes many calls at once, so that their ops share
-// the syncs of the log.
+// filterFiles returns the listed files for which fn returns true. It calls fn concurrently, so that the resulting ops
+// share log syncs.
 func (c *LostFileTailChecker) filterFiles(
 	list func(*meta.StateView, meta.Ino, int) ([]meta.Ino, error), fn func(meta.Ino) (bool, error),
 ) (matching []meta.Ino, firstErr error) {
@@ -87,14 +87,14 @@ func (c *LostFileTailChecker) filterFiles(
 	}
 }
 
-// fileUnderTailCheck is a file in one view. If the file is gone, inode has only its number.
+// fileUnderTailCheck is a file and its tail checks in one view. For a deleted file, only inode.Ino is set.
 type fileUnderTailCheck struct {
 	view   *meta.StateView
 	inode  meta.Inode
 	checks meta.PowerCutTailChecks
 }
 
-// proposePlanned proposes the ops that plan returns for a file, and returns those that have succeeded.
+// proposePlanned proposes the ops that plan returns for a file, in order, and returns those that succeeded.
 func (c *LostFileTailChecker) proposePlanned(
 	ctx context.Context, ino meta.Ino, plan func(context.Context, fileUnderTailCheck) ([]meta.Op, error),
 ) (ops []meta.Op, err error) {
@@ -114,7 +114,7 @@ func (c *LostFileTailChecker) proposePlanned(
 	}
 	file.view.Close()
 
-	// The mount that holds the delegation must give it up before an op may change the file.
+	// A delegated file must be recalled before an op can change it.
 	if err == nil && file.inode.DelegatedTo != 0 && slices.ContainsFunc(ops, changesFile) {
 		err = c.Recall(ctx, file.inode.DelegatedTo, ino)
 	}
@@ -130,14 +130,15 @@ func (c *LostFileTailChecker) proposePlanned(
 	return ops, nil
 }
 
-// firstReports returns the ops that begin a check, if the file needs one.
+// firstReports returns the ops that start a tail check, or none if the file needs no check.
 func (c *LostFileTailChecker) firstReports(ctx context.Context, f fileUnderTailCheck) ([]meta.Op, error) {
 	check, err := f.view.NextTailCheck(f.inode, f.checks)
 	if err != nil || !slices.Contains(check.Waiting, c.Self) {
 		return nil, err
 	}
 	found, err := c.checkPieces(ctx, f, check)
-	// With others, this peer's sync will make the commits stable, although an absent peer may have lost its pieces.
+	// Even if nothing is missing here, a check is needed when the writer is gone and other peers hold pieces. This
+	// peer's sync would mark the commits durable, although an offline peer may have lost its pieces.
 	if err != nil || (len(found.missing) == 0 && !(found.writerEnded && found.othersHoldPieces)) {
 		return nil, err
 	}
@@ -147,7 +148,7 @@ func (c *LostFileTailChecker) firstReports(ctx context.Context, f fileUnderTailC
 	return []meta.Op{c.emptyReport(f, check)}, nil
 }
 
-// nextOps returns the ops of the first check that this peer can advance.
+// nextOps returns the ops for the first of the file's checks that this peer can advance.
 func (c *LostFileTailChecker) nextOps(ctx context.Context, f fileUnderTailCheck) ([]meta.Op, error) {
 	for _, check := range f.checks {
 		if check.CanTruncate(f.inode) {
@@ -155,7 +156,7 @@ func (c *LostFileTailChecker) nextOps(ctx context.Context, f fileUnderTailCheck)
 				return []meta.Op{meta.TruncateLostFileTail{Ino: f.inode.Ino}}, err
 			}
 		}
-		if len(check.Waiting) == 0 { // its peers were removed, and any report drops it
+		if len(check.Waiting) == 0 { // all its peers were removed, so any report ends the check
 			return []meta.Op{c.emptyReport(f, check)}, nil
 		}
 		if slices.Contains(check.Waiting, c.Self) {
@@ -174,11 +175,11 @@ func (c *LostFileTailChecker) emptyReport(
 	return meta.ReportMissingFileTail{Ino: f.inode.Ino, DataGen: check.DataGen, Peer: c.Self}
 }
 
-// missingTailPieces are the result of looking for the pieces of a check in this peer's store.
+// missingTailPieces is the result of looking up a check's pieces in the local store.
 type missingTailPieces struct {
 	missing          []meta.InodeExtentPair
-	lossIsCertain    bool // the missing pieces will not come back with a disk
-	othersHoldPieces bool // there are pieces that only other peers hold
+	lossIsCertain    bool // the missing pieces are not on an offline disk
+	othersHoldPieces bool // some pieces are stored only on other peers
 	hasMorePieces    bool // see meta.StateView.CheckedPieces
 	writerEnded      bool
 }
@@ -186,7 +187,7 @@ type missingTailPieces struct {
 func (c *LostFileTailChecker) checkPieces(
 	ctx context.Context, f fileUnderTailCheck, check meta.PowerCutTailCheck,
 ) (found missingTailPieces, _ error) {
-	// A disk may leave during the look-ups, so Whole is asked before and after them.
+	// A disk can go offline during the lookups, so check the disks before and after.
 	wasReadable := c.AllDisksReadable()
 	pieces, more, err := f.view.CheckedPieces(f.inode.Ino, check)
 	if err != nil {
@@ -208,7 +209,7 @@ func (c *LostFileTailChecker) checkPieces(
 	return found, err
 }
 
-// reportOps returns the ops that tell the state of the findings. It returns none while the check has to wait.
+// reportOps returns the ops that record the findings. It returns none while the loss is uncertain.
 func (c *LostFileTailChecker) reportOps(
 	f fileUnderTailCheck, check meta.PowerCutTailCheck, found missingTailPieces,
 ) (ops []meta.Op) {
@@ -235,7 +236,8 @@ func (c *LostFileTailChecker) reportOps(
 
 	for _, op.In = range slices.Sorted(maps.Keys(unreported)) {
 		for part := range slices.Chunk(unreported[op.In], meta.ReportMax) {
-			// After several ops the peer looks again, because it may have become the last holder in an earlier one.
+			// A report that spans several ops is not final: an earlier op may make this peer the last holder, so it
+			// must check again.
 			op.Missing = part
 			op.Final = len(part) == len(found.missing) && !found.hasMorePieces
 			ops = append(ops, op)

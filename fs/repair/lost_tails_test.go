@@ -21,7 +21,7 @@ type lostTailRig struct {
 	ino meta.Ino
 }
 
-// newLostTailRig returns a rig with a file whose end a mount of level.Programs has committed unsynced.
+// newLostTailRig returns a rig with a file whose tail was committed unsynced, as mounts did at level.Programs.
 func newLostTailRig(t *testing.T, layout placement.Layout) lostTailRig {
 	r := lostTailRig{repairRig: newRigAtLevel(t, 2, randomKeyRing(t), level.Programs)}
 	r.ino = r.createFile("f", layout)
@@ -136,7 +136,7 @@ func TestBytesWrittenAfterAPowerCutAreNotCutOff(t *testing.T) {
 	r.checkDataCommits(2)
 }
 
-// checkDataCommits compares the number of commits whose bytes are no holes.
+// checkDataCommits checks how many commits still have data rather than a hole.
 func (r lostTailRig) checkDataCommits(commits uint64) {
 	r.t.Helper()
 	if got := r.stat(r.ino).Blocks; got != commits*tailBlocks {

@@ -17,55 +17,59 @@ import (
 )
 
 var (
-	// Most extents that wait for a check. If there are more, all extents that this peer should hold are checked.
+	// uncheckedMax bounds the queue of new extents. If it overflows, all of this peer's replicas are checked.
 	uncheckedMax = caps.New("claims", 1<<16, 8)
 	surveyStep   = caps.New("records in a step of a survey", 1<<14, 32)
 )
 
-// MissingReplicaDetector checks the extents that log entries place on this peer. A writer first puts an extent and
-// commits it later. If this peer loses power in between, it comes back without the bytes, and its StartupVerifier may
-// run before the commit arrives. So MissingReplicaDetector checks each extent that an entry places on this peer, before
-// the peer reports that it has synced all commits up to that entry.
+// MissingReplicaDetector finds replicas that the metadata assigns to this peer but that are not in its store.
 //
-// A disk may also lose files while the peer is off. So after each start, MissingReplicaDetector surveys all extents
-// that this peer should hold.
+// A writer stores an extent first and commits it later. If this peer loses power in between, the data is gone, and
+// StartupVerifier may run before the commit arrives. The detector therefore checks each newly committed extent before
+// the peer reports that log entry as synced.
 //
-// A check costs a microsecond per extent, because the store's index is mostly in memory, and nobody waits for it.
+// A disk can also lose files while the peer is off, so every start triggers a survey: a scan of all replicas assigned
+// to this peer.
+//
+// Checks use only the store's index, which is mostly in memory. They take about a microsecond per extent, and run in
+// the background.
 type MissingReplicaDetector struct {
 	Self      cluster.PeerID
 	View      func() (*meta.StateView, error)
-	Live      func(context.Context, blockstore.ID) (blockset.Set, error) // asks the store
+	Live      func(context.Context, blockstore.ID) (blockset.Set, error) // looks an extent up in the store's index
 	Propose   func(context.Context, meta.Op) (meta.Result, error)
-	OnDamaged func(meta.InodeExtentPair) // called for an extent that is missing here and has no other replica
-	// Elsewhere reports whether another peer has an extent now. If none has, the extent counts as Damaged, and this
-	// peer stays in its location: the disk may get it back. It is called concurrently. nil trusts the location.
+	OnDamaged func(meta.InodeExtentPair) // called for a missing extent with no other replica
+	// ExistsElsewhere reports whether another peer currently has the extent. If not, the extent is reported to
+	// OnDamaged, and this peer stays listed as a holder in case its disk comes back. It is called concurrently. If it
+	// is nil, the metadata is trusted.
 	ExistsElsewhere func(context.Context, extent.Extent) bool
-	// Wait reports whether missing extents may soon be back, on a disk that is away. Until it ends, this peer stays in
-	// their locations and the survey counts as unfinished. It may be nil.
+	// AwaitingDisk reports whether an offline disk may soon bring missing extents back. While it does, this peer stays
+	// listed as their holder, and the survey counts as unfinished. It may be nil.
 	AwaitingDisk func() bool
-	// Refused reports whether the store refuses logged extents. They count as missing then, so that other peers get
-	// copies. It may be nil.
+	// StoreRefuses reports whether the store is rejecting logged extents. They then count as missing, so that repair
+	// copies them to other peers. It may be nil.
 	StoreRefuses func() bool
-	// Returning reports whether the ReturnedReplicaRegistrar has yet to finish with a disk. The survey counts as
-	// unfinished until then. It may be nil.
+	// RegisteringDisk reports whether ReturnedReplicaRegistrar is still processing a disk. The survey counts as
+	// unfinished until it is done. It may be nil.
 	RegisteringDisk func() bool
 
 	// Only CheckPending uses these fields.
-	scanning          bool                  // all extents that this peer should hold are being checked
-	scanBlocksCommits bool                  // that walk stands for skipped entries
-	scanPos           meta.ExtentScanCursor // position of that walk
+	scanning          bool                  // a scan of all this peer's replicas is running
+	scanBlocksCommits bool                  // the scan covers skipped entries, so commits wait for it
+	scanPos           meta.ExtentScanCursor // where the scan resumes
 
 	mu               sync.Mutex
-	uncheckedExtents []meta.InodeExtentPair // extents that are not checked yet
-	recheckExtents   []meta.InodeExtentPair // extents that the next CheckPending checks again
-	// uncheckedExtents overflowed, or entries were skipped: all extents must be checked
+	uncheckedExtents []meta.InodeExtentPair // newly committed extents
+	recheckExtents   []meta.InodeExtentPair // extents to check again in the next CheckPending
+	// overflowed is set when the queue has overflowed or entries were skipped. A full scan is then needed.
 	overflowed bool
-	// A survey was requested, and has not begun; it has not ended.
+	// surveyRequested is set until the requested survey starts, and surveyUnfinished until it ends.
 	surveyRequested, surveyUnfinished bool
-	keptMissingCopies                 bool // because of Wait, the maps name this peer for extents that it lacks
+	keptMissingCopies                 bool // missing replicas stay listed because of AwaitingDisk
 }
 
-// Applied takes the changes of an entry after its state can be read. It returns quickly.
+// Applied queues the extents that a change assigns to this peer. Call it once the change is visible in views. It does
+// not block.
 func (d *MissingReplicaDetector) Applied(ch *meta.Change) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -81,15 +85,15 @@ func (d *MissingReplicaDetector) Applied(ch *meta.Change) {
 	}
 }
 
-// queueRecheck keeps extents for the next CheckPending. They do not count for the cap, or a walk could restart itself
-// for ever.
+// queueRecheck queues extents for the next CheckPending. They do not count towards uncheckedMax, because a scan could
+// otherwise overflow the queue and restart itself forever.
 func (d *MissingReplicaDetector) queueRecheck(list ...meta.InodeExtentPair) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.recheckExtents = append(d.recheckExtents, list...)
 }
 
-// Reset reports that entries were skipped, so that their extents are unknown.
+// Reset tells the detector that log entries were skipped, which forces a full scan.
 func (d *MissingReplicaDetector) Reset() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -97,7 +101,7 @@ func (d *MissingReplicaDetector) Reset() {
 	d.overflowed = true
 }
 
-// RequestSurvey requests a check of all extents that this peer should hold. New commits do not wait for it.
+// RequestSurvey schedules a check of all replicas assigned to this peer. New commits do not wait for it.
 func (d *MissingReplicaDetector) RequestSurvey() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -105,14 +109,14 @@ func (d *MissingReplicaDetector) RequestSurvey() {
 	d.surveyUnfinished = true
 }
 
-// IsSurveying reports whether the store may lack extents that nobody has been told of yet.
+// IsSurveying reports whether the store may be missing replicas that the metadata still lists.
 func (d *MissingReplicaDetector) IsSurveying() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.surveyUnfinished || d.keptMissingCopies || (d.RegisteringDisk != nil && d.RegisteringDisk())
 }
 
-// IsWalking reports whether a survey may still find extents that no other peer has.
+// IsScanning reports whether a survey is still running, and may yet find lost extents.
 func (d *MissingReplicaDetector) IsScanning() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -123,9 +127,9 @@ func (d *MissingReplicaDetector) waitsForDisk() bool {
 	return d.AwaitingDisk != nil && d.AwaitingDisk()
 }
 
-// CheckPending checks the waiting extents, and the next part of a survey. It removes this peer from the locations of
-// extents that are missing here, so that they are copied again. It returns their number. done says that all extents
-// applied before the call have been checked. Two calls must not overlap.
+// CheckPending checks the queued extents and the next page of a survey. It removes this peer as a holder of missing
+// extents, so that repair replicates them again, and returns their number. done reports that every extent applied
+// before the call has been checked. Calls must not overlap.
 func (d *MissingReplicaDetector) CheckPending(ctx context.Context) (lost int, done bool, err error) {
 	list := d.takePending()
 	if len(list) == 0 && !d.scanning {
@@ -142,19 +146,19 @@ func (d *MissingReplicaDetector) CheckPending(ctx context.Context) (lost int, do
 	if lost, err = d.withdrawMissing(ctx, missing); err == nil && lost == 0 && !d.scanning {
 		d.endSurvey()
 	}
-	if d.scanning { // a survey may withdraw copies for half an hour, and new commits do not wait for that
+	if d.scanning { // a survey can take half an hour, and must not delay new commits
 		return lost, err == nil && !d.scanBlocksCommits && (lost == 0 || !listHasMissing), err
 	}
 	return lost, err == nil && lost == 0, err
 }
 
-// takePending returns the waiting extents, and begins a walk if one is due.
+// takePending empties the queues and returns their extents. It also starts a scan if one is due.
 func (d *MissingReplicaDetector) takePending() (list []meta.InodeExtentPair) {
 	awaitingDisk := d.waitsForDisk()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
-	// The wait for the disk is over, so a new survey must deal with the extents that were spared.
+	// The wait for the disk is over. Survey again to handle the replicas that were left listed.
 	if d.keptMissingCopies && !awaitingDisk {
 		d.keptMissingCopies = false
 		d.surveyRequested = true
@@ -162,7 +166,7 @@ func (d *MissingReplicaDetector) takePending() (list []meta.InodeExtentPair) {
 	}
 
 	if d.overflowed {
-		d.recheckExtents = nil // the walk finds them
+		d.recheckExtents = nil // the scan covers them
 	}
 	if d.overflowed || d.surveyRequested {
 		d.scanBlocksCommits = d.overflowed || (d.scanning && d.scanBlocksCommits)
@@ -184,8 +188,8 @@ func (d *MissingReplicaDetector) endSurvey() {
 	d.surveyUnfinished = d.surveyUnfinished && (d.surveyRequested || d.overflowed)
 }
 
-// findMissing returns the pieces that the maps place on this peer and that its store lacks. It checks the given
-// extents, and the next ones of the walk. listHasMissing says that some of the given ones are missing.
+// findMissing returns the pieces that are assigned to this peer but not in its store. It checks list and the next page
+// of the scan. listHasMissing reports whether any of the result came from list.
 func (d *MissingReplicaDetector) findMissing(ctx context.Context, list []meta.InodeExtentPair) (
 	missing []meta.InodeExtentPair, listHasMissing bool, err error,
 ) {
@@ -210,7 +214,7 @@ func (d *MissingReplicaDetector) findMissing(ctx context.Context, list []meta.In
 		off int64
 		id  blockstore.ID
 	}
-	seen := map[piece]bool{} // the list and the walk may overlap
+	seen := map[piece]bool{} // the list and the scan may overlap
 	for i, entry := range slices.Concat(list, scanned) {
 		id := entry.Extent.Span.Extent
 		live, err := d.Live(ctx, id)
@@ -224,12 +228,12 @@ func (d *MissingReplicaDetector) findMissing(ctx context.Context, list []meta.In
 		if inLog, err := v.AwaitsPeer(id, d.Self); err != nil {
 			return nil, false, err
 		} else if inLog && (d.StoreRefuses == nil || !d.StoreRefuses() || len(entry.Extent.Holders()) == 1) {
-			d.queueRecheck(entry) // the RaftLogExtentFlusher will put it
+			d.queueRecheck(entry) // RaftLogExtentFlusher has yet to store it
 			continue
 		}
 
 		pieces := []meta.InodeExtentPair{entry}
-		if i < len(list) { // it is from an older state
+		if i < len(list) { // queued entries may be stale
 			if pieces, err = v.Pieces(id, entry.Ino, entry.Extent.Off, entry.Extent.Span.Bytes()); err != nil {
 				return nil, false, err
 			}
@@ -250,8 +254,8 @@ func (d *MissingReplicaDetector) findMissing(ctx context.Context, list []meta.In
 	return missing, listHasMissing, nil
 }
 
-// withdrawMissing removes this peer from the locations of missing pieces that another peer has, and returns their
-// number. It reports the others as damaged.
+// withdrawMissing removes this peer as a holder of the missing pieces that exist elsewhere, and returns their number.
+// It reports the other pieces as damaged.
 func (d *MissingReplicaDetector) withdrawMissing(
 	ctx context.Context, missing []meta.InodeExtentPair,
 ) (lost int, err error) {
@@ -278,7 +282,7 @@ func (d *MissingReplicaDetector) withdrawMissing(
 	propose := func(first, end int) error { return withdrawHolder(ctx, d.Propose, d.Self, withdrawn[first:end]...) }
 	for i, e := range proposeInBatches(withdrawn, propose) {
 		if e != nil {
-			d.queueRecheck(withdrawn[i]) // the map may have changed before the op, and may still name this peer
+			d.queueRecheck(withdrawn[i]) // the map may have changed, and still list this peer
 		}
 		if e == nil || errors.Is(e, fault.Conflict) {
 			lost++

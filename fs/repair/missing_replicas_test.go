@@ -22,8 +22,8 @@ func (r *repairRig) writeUncommitted(ino meta.Ino, data []byte) []pool.WrittenEx
 	return pieces
 }
 
-// A commit may come long after its bytes were put. If a peer lost the bytes in between, after it had checked its store,
-// it must not count as a replica.
+// A commit can arrive long after its data was stored. A peer that lost the data in between must not count as a holder,
+// even if it has already verified its store.
 func TestReplicaLostToPowerCutBeforeCommitIsRestored(t *testing.T) {
 	for _, synced := range []bool{false, true} {
 		r := newRig(t, 2)
@@ -62,7 +62,7 @@ func TestOnlyCopyLostToPowerCutIsReportedAsDamaged(t *testing.T) {
 	}
 }
 
-// After a snapshot, or after more entries than it can remember, a peer checks all extents that it should hold.
+// After a Raft snapshot or a queue overflow, a peer checks all its replicas.
 func TestPeerRechecksAllReplicasAfterSkippedEntries(t *testing.T) {
 	r := newRig(t, 2)
 	ino, lostFile := r.createFile("f", placement.Layout{}), r.createFile("gone", placement.Layout{})
@@ -86,7 +86,8 @@ func TestPeerRechecksAllReplicasAfterSkippedEntries(t *testing.T) {
 	r.checkStoresMatchMaps(ino, lostFile)
 }
 
-// A survey finds replicas that a disk lost while its peer was off. A replica is given up only if another peer has it.
+// A survey finds replicas that a disk lost while its peer was off. The peer is removed as a holder only if another peer
+// has the data.
 func TestSurveyFindsLostReplicas(t *testing.T) {
 	r := newRig(t, 2)
 	ino := r.createFile("f", placement.Layout{})

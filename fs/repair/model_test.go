@@ -18,9 +18,9 @@ import (
 
 var seedFlag = flag.Uint64("seed", 0, "seed of the only history to run; 0 runs some")
 
-// Files are written, truncated and removed while members come and go. Every pass runs now and then, some of them with
-// old reports. When everything is quiet, every extent has its copies, every store holds exactly the blocks of the maps,
-// and the files equal byte arrays.
+// Files are written, truncated and removed while members come and go. Passes run at random, some with stale reports. In
+// the end every extent must be fully replicated, every store must hold exactly the mapped blocks, and the files must
+// match the model.
 func TestRepairMatchesModelUnderRandomOps(t *testing.T) {
 	first, n := testenv.FirstSeed(), testenv.ByTier[uint64](6, 60, 600)
 	if *seedFlag != 0 {

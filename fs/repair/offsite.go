@@ -19,20 +19,21 @@ import (
 	"dfs/net/fault"
 )
 
-// Copies for far peers. Bytes that have reached one must stay there. So work that replaces extents by new ones sends
-// these too, before its commit (FarHolders, CopyFar). All such work shares the peer's rate with the late copies.
+// Data that has reached an off-site peer must stay there. Any job that replaces extents therefore copies the new ones
+// off-site before it commits (OffsiteHolders, CopyOffsite). These copies share the peer's rate limit with
+// offsiteCopiesJob.
 
 var errNeedsOffsiteCopy = fault.New("raise", fault.Busy, "it must be sent to a far peer again")
 
-// farCopyThrottle limits the copies for one far peer.
+// offsiteThrottle limits the traffic to one off-site peer.
 type offsiteThrottle struct {
 	rate job.RateLimiter
-	// The bytes on their way are limited too, so that no queue grows if the link is slower than the rate.
+	// Bytes in flight are bounded too, so that no queue builds up on a link that is slower than the rate.
 	inFlightBytesMax int64
 	inFlightBytes    *semaphore.Weighted
 }
 
-// farCopyThrottlesByPeer has the throttle of each far peer. The zero value is ready, and safe for concurrent use.
+// offsiteThrottles holds one throttle per off-site peer. The zero value is ready, and safe for concurrent use.
 type offsiteThrottles struct {
 	mu     sync.Mutex
 	byPeer map[cluster.PeerID]*offsiteThrottle
@@ -55,7 +56,7 @@ func (f *offsiteThrottles) throttleFor(p *cluster.Peer) *offsiteThrottle {
 	return f.byPeer[p.ID]
 }
 
-// sendToFar copies a whole extent to a far peer, at its rate.
+// sendOffsite copies a whole extent to an off-site peer, within that peer's rate limit.
 func (rp *Repairer) sendOffsite(ctx context.Context, request pool.CopyRequest, to cluster.PeerID) error {
 	members := rp.opts.Members()
 	p := members.Find(to)
@@ -79,7 +80,7 @@ func offlineOrFullError(id cluster.PeerID) error {
 	return fault.New("far copy", fault.Unreachable, "%s is away or full", id.Short())
 }
 
-// checkFarRoom returns an error unless each of the far peers has room for blocks now.
+// checkOffsiteSpace returns an error if any of the peers is offline or lacks space for that many blocks.
 func (rp *Repairer) checkOffsiteSpace(offsite []cluster.PeerID, blocks uint32) error {
 	for _, id := range offsite {
 		if members := rp.opts.Members(); !placement.CanTake(members.Find(id), blocks) {
@@ -89,7 +90,8 @@ func (rp *Repairer) checkOffsiteSpace(offsite []cluster.PeerID, blocks uint32) e
 	return nil
 }
 
-// FarHolders returns the far peers that must get the extents which replace old. It fails if one cannot take them now.
+// OffsiteHolders returns the off-site peers that need the extents replacing old. It fails if one of them is offline or
+// full.
 func (rp *Repairer) OffsiteHolders(layout placement.Layout, old extent.Map) ([]cluster.PeerID, error) {
 	var holders []cluster.PeerID
 	for _, e := range old {
@@ -99,8 +101,8 @@ func (rp *Repairer) OffsiteHolders(layout placement.Layout, old extent.Map) ([]c
 	return offsite, rp.checkOffsiteSpace(offsite, uint32(old.Bytes()/blockstore.Size))
 }
 
-// CopyFar copies new extents to far peers, syncs them there, and adds these peers to their locations. If it fails, it
-// deletes the extents on all peers.
+// CopyOffsite copies newly written extents to off-site peers, syncs them, and adds those peers to the extents'
+// locations. On failure it deletes the extents from all peers.
 func (rp *Repairer) CopyOffsite(
 	ctx context.Context, pieces []pool.WrittenExtent, owner blockstore.ExtentOwner, offsite []cluster.PeerID,
 ) error {
@@ -128,13 +130,13 @@ func (rp *Repairer) CopyOffsite(
 	return err
 }
 
-// copyLate is copyReplicas for the replica of the far peer p.farTarget.
+// copyOffsiteReplica creates the replica of p on the off-site peer p.offsiteTarget.
 func (rp *Repairer) copyOffsiteReplica(
 	ctx context.Context, p *CopyPlan, owner blockstore.ExtentOwner, file meta.Inode, shared []meta.PeerBlocks,
 ) error {
 	e := p.Extent
 	switch i := slices.Index(PeersOf(shared), p.offsiteTarget); {
-	case i >= 0 && len(blocksOf(e).Minus(shared[i].Blocks)) == 0: // it has them for another file
+	case i >= 0 && len(blocksOf(e).Minus(shared[i].Blocks)) == 0: // already stored there for another file
 	case i >= 0 || !p.CoversExtent(shared):
 		return rp.rewritePiece(ctx, p, owner, file)
 	case slices.Contains(p.PendingDeleters, p.offsiteTarget):
@@ -152,8 +154,8 @@ func (rp *Repairer) copyOffsiteReplica(
 	return nil
 }
 
-// StripeHolders returns the far peers that must get the stripe which replaces some pieces. It fails if one cannot take
-// it now.
+// OffsiteStripeHolders returns the off-site peers that need the stripe replacing the pieces. It fails if one of them is
+// offline or full.
 func (rp *Repairer) OffsiteStripeHolders(
 	layout placement.Layout, pieces []meta.ExtentNeedingRelayout,
 ) ([]cluster.PeerID, error) {
@@ -164,7 +166,7 @@ func (rp *Repairer) OffsiteStripeHolders(
 	return rp.OffsiteHolders(layout, old)
 }
 
-// SendStripe copies the data shards of a stripe to far peers, and syncs them there.
+// CopyStripeOffsite copies the data shards of a stripe to off-site peers, and syncs them.
 func (rp *Repairer) CopyStripeOffsite(
 	ctx context.Context, s *meta.Stripe, owner blockstore.ExtentOwner, offsite ...cluster.PeerID,
 ) error {
@@ -190,7 +192,7 @@ func (rp *Repairer) syncOffsite(ctx context.Context, offsite []cluster.PeerID, r
 	return nil
 }
 
-// copyStripe gives a far peer its copy of an existing stripe.
+// copyStripe copies an existing stripe to an off-site peer, and commits the copy.
 func (rp *Repairer) copyStripe(ctx context.Context, id blockstore.ID, to cluster.PeerID) error {
 	v, err := rp.opts.View()
 	if err != nil {

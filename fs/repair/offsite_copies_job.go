@@ -22,38 +22,39 @@ import (
 )
 
 const (
-	offsiteAgeMin       = 10 * time.Second // younger extents are not sent, because many are overwritten soon
-	offsiteBatchSeconds = 5                // seconds of a peer's rate that are committed together
-	offsitePassPause    = time.Second      // between two passes for one peer
-	reportedLagMin      = time.Minute      // a shorter wait is not worth an entry in the log
-	stallTimeout        = time.Minute      // a far state of which nothing is copied for this time no longer comes first
+	offsiteAgeMin       = 10 * time.Second // newer extents are not sent yet, because many are soon overwritten
+	offsiteBatchSeconds = 5                // batch size, in seconds at the peer's rate limit
+	offsitePassPause    = time.Second      // delay between two passes for one peer
+	reportedLagMin      = time.Minute      // a smaller lag is not worth a log entry
+	stallTimeout        = time.Minute      // a snapshot loses its priority after this long without progress
 )
 
-// FarBacklogs is the leader's memory of the data that waits for each far peer. The zero value is ready, and safe for
-// concurrent use.
+// OffsiteBacklogs tracks, on the leader, the data that each off-site peer still needs. The zero value is ready, and
+// safe for concurrent use.
 type OffsiteBacklogs struct {
 	mu     sync.Mutex
 	byPeer map[cluster.PeerID]*offsiteBacklog
 
-	changedShadows job.DirtySet[meta.ExtentScanCursor] // records that farOnlyJob has yet to judge
+	changedShadows job.DirtySet[meta.ExtentScanCursor] // records for offsiteOnlyJob to re-evaluate
 }
 
 var _ state.Subscriber = (*OffsiteBacklogs)(nil)
 
+// offsiteBacklog is the replication state of one off-site peer.
 type offsiteBacklog struct {
-	changedRecords job.DirtySet[meta.ExtentScanCursor] // that may lack the peer
-	caughtUpAt     atomic.Int64                        // when the last pass began that could copy all it found
-	// members at the last pass; their number decides about data with zones=1
+	changedRecords job.DirtySet[meta.ExtentScanCursor] // records that may need a copy on the peer
+	caughtUpAt     atomic.Int64                        // start of the last pass that copied all it found
+	// onsiteMembers is the count at the last pass. It determines whether data with zones=1 is copied off-site.
 	onsiteMembers   int
 	pass            *catchUpPass // in progress, or nil
-	lastStepEnd     time.Time    // of the last step
+	lastStepEnd     time.Time
 	versionExcluder trash.FarCopyVersionExcluder
 
-	// The bytes of a far state come first, so that it arrives however much is written meanwhile.
-	pendingSnapshot  uint64        // number of the state that the peer has yet to get, or 0
-	lastProgress     time.Time     // when some of its bytes were last copied
-	lastArrivalCheck time.Time     // when its arrival was last checked
-	stalledSnapshot  atomic.Uint64 // its number, if the peer is present but gets no further
+	// The data of an off-site snapshot is sent first, so that the snapshot completes under any write load.
+	pendingSnapshot  uint64        // number of the snapshot being transferred, or 0
+	lastProgress     time.Time     // when data of that snapshot was last copied
+	lastArrivalCheck time.Time     // when it was last checked for completeness
+	stalledSnapshot  atomic.Uint64 // its number, if the peer is online but makes no progress
 }
 
 // Applied implements state.Subscriber.
@@ -67,7 +68,7 @@ func (f *OffsiteBacklogs) Applied(e state.AppliedEntry) {
 				f.changedShadows.MarkAll()
 			}
 
-			if state.IsLevelKey(k) { // far peers may be owed the existing stripes now
+			if state.IsLevelKey(k) { // a new format level may allow off-site copies of existing stripes
 				for _, b := range f.byPeer {
 					b.changedRecords.MarkAll()
 				}
@@ -90,7 +91,7 @@ func (f *OffsiteBacklogs) Reset(uint64) {
 	f.changedShadows.MarkAll()
 }
 
-// keepOnly forgets all peers but the given ones.
+// keepOnly drops the backlogs of all other peers.
 func (f *OffsiteBacklogs) keepOnly(offsite []cluster.PeerID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -109,7 +110,7 @@ func (f *OffsiteBacklogs) forPeer(id cluster.PeerID) *offsiteBacklog {
 	return f.byPeer[id]
 }
 
-// farCopiesJob gives far peers their replicas. No other job waits for it.
+// offsiteCopiesJob replicates data to off-site peers asynchronously. No other job waits for it.
 func (j *Jobs) offsiteCopiesJob() job.Job {
 	return job.Job{
 		Name:     "late copies",
@@ -134,8 +135,8 @@ func (j *Jobs) copyToOffsitePeers(ctx context.Context) (job.StepResult, error) {
 	}
 }
 
-// dropLostVersions drops the versions that had no far copy, once all their peers are removed. Otherwise a drive that
-// has lost only its home would stay damaged until they expire.
+// dropLostVersions drops old file versions that were never copied off-site and whose holders have all been removed.
+// Otherwise a drive recovered from its off-site copy would be reported as damaged until those versions expire.
 func (j *Jobs) dropLostVersions(ctx context.Context) error {
 	if j.hooks.Safety().Below.Extents == 0 {
 		return nil
@@ -153,7 +154,8 @@ func (j *Jobs) dropLostVersions(ctx context.Context) error {
 	return trash.ProposeFunc(j.repairer.opts.Propose).Drop(ctx, lost, meta.Emptied, meta.Time(time.Now().UnixNano()))
 }
 
-// sendFarBatches sends one batch to each far peer, so that the first terabyte for a new one holds no other up.
+// sendOffsiteBatches sends one batch to each off-site peer in turn, so that the initial transfer to a new peer does not
+// starve the others.
 func (j *Jobs) sendOffsiteBatches(ctx context.Context) (more bool, err error) {
 	members := j.hooks.Roster()
 	offsite := placement.RedundancyCheckerFor(members).FarMembers()
@@ -168,7 +170,7 @@ func (j *Jobs) sendOffsiteBatches(ctx context.Context) (more bool, err error) {
 	for _, id := range offsite {
 		backlog := j.Offsite.forPeer(id)
 
-		// The number of members decides which data needs a far copy, so all records are checked again.
+		// The member count determines which data needs an off-site copy, so recheck all records.
 		if backlog.onsiteMembers != onsiteMembers {
 			backlog.onsiteMembers = onsiteMembers
 			backlog.changedRecords.MarkAll()
@@ -186,7 +188,7 @@ func (j *Jobs) sendOffsiteBatches(ctx context.Context) (more bool, err error) {
 	return more, err
 }
 
-// stepPeer takes one step for a far peer, and reports whether its pass goes on.
+// stepPeer advances the transfer to one off-site peer, and reports whether its pass has more work.
 func (j *Jobs) stepPeer(ctx context.Context, backlog *offsiteBacklog, to *cluster.Peer) (more bool, err error) {
 	pendingSnapshot, err := j.repairer.pendingOffsiteSnapshot(to.ID)
 	if pendingSnapshot != backlog.pendingSnapshot || !to.Available() {
@@ -210,7 +212,7 @@ func (j *Jobs) stepPeer(ctx context.Context, backlog *offsiteBacklog, to *cluste
 	if time.Since(backlog.lastProgress) >= stallTimeout {
 		backlog.stalledSnapshot.Store(backlog.pendingSnapshot)
 	}
-	// A check may walk over all maps. So the checks become rarer while nothing moves.
+	// The check can scan all maps, so back off while there is no progress.
 	if time.Since(backlog.lastArrivalCheck) >= min(time.Since(backlog.lastProgress)/4, stallTimeout) {
 		err = cmp.Or(j.recordSnapshotArrival(ctx, to.ID), err)
 		backlog.lastArrivalCheck = time.Now()
@@ -227,7 +229,7 @@ func compareCursors(x, y meta.ExtentScanCursor) int {
 	return cmp.Or(cmp.Compare(x.Ino, y.Ino), cmp.Compare(x.End, y.End))
 }
 
-// advance takes one step of the pass, which it begins if there is none.
+// advance runs one step of the current pass, starting a new pass if necessary.
 func (b *offsiteBacklog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) error {
 	if b.pass == nil {
 		b.pass = &catchUpPass{
@@ -242,7 +244,7 @@ func (b *offsiteBacklog) advance(ctx context.Context, j *Jobs, to *cluster.Peer)
 	pass := b.pass
 	pass.peer = to
 
-	// The pass has taken the changed records, so after an error the next one must check all.
+	// The pass has consumed the set of changed records, so after an error the next pass must scan everything.
 	if err := cmp.Or(pass.step(ctx), ctx.Err()); err != nil {
 		b.pass = nil
 		b.changedRecords.MarkAll()
@@ -259,27 +261,28 @@ func (b *offsiteBacklog) advance(ctx context.Context, j *Jobs, to *cluster.Peer)
 	return pass.firstErr
 }
 
-// farPeerCatchUpPass copies the data that waits for one far peer.
+// catchUpPass is one pass over the backlog of an off-site peer.
 type catchUpPass struct {
 	*Repairer
-	*offsiteBacklog  // its records are those for the next pass
+	*offsiteBacklog  // its changedRecords collect work for the next pass
 	changedShadowSet *job.DirtySet[meta.ExtentScanCursor]
 	peer             *cluster.Peer
 	began            time.Time
-	firstErr         error // of the first extent that could not be copied
-	hasDeferred      bool  // some extents were left for after the far state
+	firstErr         error // first failure to copy an extent
+	hasDeferred      bool  // some extents wait until the snapshot is complete
 
-	scanAll        bool // all records after pos are still to be checked
+	scanAll        bool // all records after pos remain to be scanned
 	pos            meta.ExtentScanCursor
-	cursorsToCheck []meta.ExtentScanCursor // further records to check
-	pendingRecords []meta.UnderReplicated  // records that wait for their batch
+	cursorsToCheck []meta.ExtentScanCursor // individual records to check
+	pendingRecords []meta.UnderReplicated  // records found to need a copy, not yet batched
 }
 
 func (f *catchUpPass) isDone() bool {
 	return !f.scanAll && len(f.cursorsToCheck)+len(f.pendingRecords) == 0
 }
 
-// step copies one batch. It leaves young extents for a later pass, and those that are newer than the far state.
+// step copies one batch. It defers recently written extents, and extents newer than the pending snapshot, to a later
+// pass.
 func (f *catchUpPass) step(ctx context.Context) error {
 	var batch []meta.ExtentScanCursor
 	for len(f.pendingRecords) == 0 {
@@ -307,7 +310,7 @@ func (f *catchUpPass) step(ctx context.Context) error {
 	return f.copyBatch(ctx, batch)
 }
 
-// findWaiting checks the next records, and sets f.found.
+// findPending checks the next page of records, and stores those that need a copy in f.pendingRecords.
 func (f *catchUpPass) findPending() error {
 	v, err := f.opts.View()
 	if err != nil {
@@ -334,7 +337,7 @@ func cursorOf(s meta.UnderReplicated) meta.ExtentScanCursor {
 	return meta.ExtentScanCursor{Ino: s.Ino, End: s.Extent.End()}
 }
 
-// waitingAt returns the records at the given places that wait.
+// pendingAt returns the records at the given cursors that still need a copy on the peer.
 func (f *catchUpPass) pendingAt(
 	v *meta.StateView, cursors []meta.ExtentScanCursor,
 ) (pending []meta.UnderReplicated, err error) {
@@ -350,7 +353,8 @@ func (f *catchUpPass) pendingAt(
 	return pending, nil
 }
 
-// copyBatch reads the records again, because the batches before may have taken hours.
+// copyBatch copies the records at the given cursors. It reloads them first, because earlier batches may have taken
+// hours.
 func (f *catchUpPass) copyBatch(ctx context.Context, batch []meta.ExtentScanCursor) error {
 	v, err := f.opts.View()
 	if err != nil {
@@ -390,7 +394,7 @@ func (f *catchUpPass) copyBatch(ctx context.Context, batch []meta.ExtentScanCurs
 	return nil
 }
 
-// copyStripes copies the stripes of some pieces, and sets the errors of their plans.
+// copyStripes copies each stripe that the plans refer to once, and sets Err of the plans.
 func (f *catchUpPass) copyStripes(ctx context.Context, plans []CopyPlan) {
 	errs := map[blockstore.ID]error{}
 	for i := range plans {
@@ -400,14 +404,15 @@ func (f *catchUpPass) copyStripes(ctx context.Context, plans []CopyPlan) {
 		}
 		plans[i].Err = errs[id]
 		if errs[id] == nil {
-			f.changedShadowSet.MarkAll() // the op writes no record
+			f.changedShadowSet.MarkAll() // the op changes no record, so Applied does not see it
 		}
 	}
 }
 
-// farLagJob records since when data has waited for each far peer, so that all peers and later leaders know it.
+// offsiteLagJob records each off-site peer's replication lag in the log, where all peers and future leaders can read
+// it.
 func (j *Jobs) offsiteLagJob() job.Job {
-	waitingSince := map[cluster.PeerID]int64{} // since when some data has always been waiting
+	waitingSince := map[cluster.PeerID]int64{} // when each peer's backlog became non-empty
 	step := func(ctx context.Context) (_ job.StepResult, err error) {
 		now := time.Now().UnixNano()
 		for _, p := range j.hooks.Roster().Peers {

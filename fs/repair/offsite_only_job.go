@@ -9,8 +9,9 @@ import (
 	"dfs/fs/meta"
 )
 
-// farOnlyJob frees the near copies of old bytes that only far states need, and has those of a published state repaired
-// again. It needs no Gate: without the far states these copies would be gone already.
+// offsiteOnlyJob frees the on-site replicas of overwritten or deleted data that only off-site snapshots still need.
+// When such a snapshot is published, the job hands its data back to repair. No drop check is needed: without the
+// snapshot, these replicas would already be gone.
 func (j *Jobs) offsiteOnlyJob() job.Job {
 	return job.Job{
 		Name:     "old bytes of far states",
@@ -29,6 +30,7 @@ func (j *Jobs) offsiteOnlyJob() job.Job {
 	}
 }
 
+// updateOffsiteOnly re-evaluates the changed records of shadow files, or all of them if changed asks for a full scan.
 func (rp *Repairer) updateOffsiteOnly(ctx context.Context, changed *job.DirtySet[meta.ExtentScanCursor]) error {
 	positions, scanAll := changed.Take(compareCursors)
 	for chunk := range slices.Chunk(positions, meta.FarOnlyMax) {
@@ -54,7 +56,8 @@ func (rp *Repairer) updateOffsiteOnly(ctx context.Context, changed *job.DirtySet
 	return nil
 }
 
-// proposeFarOnly proposes the op for the records that find returns, unless the drive has never had a far state.
+// proposeOffsiteOnly proposes a meta.KeepFarOnly for the records that find returns. It skips find if the drive has
+// never had an off-site snapshot.
 func (rp *Repairer) proposeOffsiteOnly(
 	ctx context.Context, find func(*meta.StateView) ([]meta.ExtentScanCursor, error),
 ) error {

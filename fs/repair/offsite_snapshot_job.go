@@ -14,10 +14,11 @@ import (
 	"dfs/net/fault"
 )
 
-// farStateInterval is the least time between two far states for which nobody waits.
+// offsiteSnapshotInterval is the minimum time between off-site snapshots, unless one is requested.
 const offsiteSnapshotInterval = time.Hour
 
-// farStateJob takes, drops and publishes the far states. The late copies report their arrival.
+// offsiteSnapshotJob takes, drops and publishes off-site snapshots. offsiteCopiesJob transfers their data and records
+// their arrival.
 func (j *Jobs) offsiteSnapshotJob() job.Job {
 	return job.Job{
 		Name:     "far states",
@@ -29,7 +30,7 @@ func (j *Jobs) offsiteSnapshotJob() job.Job {
 	}
 }
 
-// stepResult returns the result of a step. An op that another one has overtaken is no failure.
+// stepResult converts an error to a job result. Losing a race with another op does not count as a failure.
 func stepResult(err error) (job.StepResult, error) {
 	if err != nil && !errors.Is(err, fault.Conflict) && !errors.Is(err, fault.NotExist) {
 		return job.Retry, err
@@ -37,6 +38,8 @@ func stepResult(err error) (job.StepResult, error) {
 	return job.Done, nil
 }
 
+// renewOffsiteSnapshots does the first of these that is due: publish snapshots, drop an obsolete or stalled one, or
+// take a new one.
 func (j *Jobs) renewOffsiteSnapshots(ctx context.Context) error {
 	members := j.hooks.Roster()
 	snapshots, toPublish, err := j.offsiteSnapshots(members)
@@ -63,7 +66,7 @@ func (j *Jobs) renewOffsiteSnapshots(ctx context.Context) error {
 	case len(offsitePeers) == 0 || (s == nil && len(snapshots.List) > 1):
 		return nil
 	case s != nil:
-		// A state that cannot arrive makes way, because the files that hinder it may have been deleted since.
+		// Replace a stalled snapshot, because the files that block it may have been deleted since.
 		advancing := func(id cluster.PeerID) bool { return j.Offsite.forPeer(id).stalledSnapshot.Load() != s.Number }
 		if lacking := slices.DeleteFunc(offsitePeers, s.IsCompleteOn); len(lacking) == 0 ||
 			slices.ContainsFunc(lacking, advancing) {
@@ -79,7 +82,7 @@ func (j *Jobs) renewOffsiteSnapshots(ctx context.Context) error {
 	return err
 }
 
-// farStates returns the states, and those of them that people need now.
+// offsiteSnapshots returns all off-site snapshots, and those that must be published because on-site data is lost.
 func (j *Jobs) offsiteSnapshots(
 	members cluster.View,
 ) (snapshots meta.FarStates, toPublish []meta.FarState, err error) {
@@ -102,7 +105,7 @@ func (j *Jobs) offsiteSnapshots(
 	return snapshots, toPublish, err
 }
 
-// obsoleteFarState returns a state that no member with --copy-later needs, or nil.
+// obsoleteOffsiteSnapshot returns a snapshot that no off-site peer needs, or nil.
 func obsoleteOffsiteSnapshot(snapshots meta.FarStates, members cluster.View) *meta.FarState {
 	for i := range snapshots.List {
 		s := &snapshots.List[i]
@@ -122,6 +125,7 @@ func (j *Jobs) advanceOffsiteSnapshot(ctx context.Context, s *meta.FarState, ste
 	return err
 }
 
+// publishOffsiteSnapshot turns s into an ordinary snapshot, from which users can restore files.
 func (j *Jobs) publishOffsiteSnapshot(ctx context.Context, s *meta.FarState) error {
 	err := j.advanceOffsiteSnapshot(ctx, s, meta.FarPublished)
 	if err == nil {
@@ -132,7 +136,8 @@ func (j *Jobs) publishOffsiteSnapshot(ctx context.Context, s *meta.FarState) err
 	return err
 }
 
-// awaitedFarState returns the number of the far state that a peer has yet to get, or 0.
+// pendingOffsiteSnapshot returns the number of the newest off-site snapshot if it is incomplete on the peer, and
+// otherwise 0.
 func (rp *Repairer) pendingOffsiteSnapshot(id cluster.PeerID) (uint64, error) {
 	v, err := rp.opts.View()
 	if err != nil {
@@ -146,7 +151,8 @@ func (rp *Repairer) pendingOffsiteSnapshot(id cluster.PeerID) (uint64, error) {
 	return 0, err
 }
 
-// storedFarState returns the number of the newest far state if a peer has all its bytes, or else 0, as of a log index.
+// storedOffsiteSnapshot returns the number of the newest off-site snapshot if the peer stores all its data, and
+// otherwise 0. index is the log index at which that was checked.
 func (rp *Repairer) storedOffsiteSnapshot(id cluster.PeerID) (number, index uint64, err error) {
 	v, err := rp.opts.View()
 	if err != nil {
@@ -163,8 +169,8 @@ func (rp *Repairer) storedOffsiteSnapshot(id cluster.PeerID) (number, index uint
 	return snapshots.Newest().Number, v.Index(), nil
 }
 
-// recordFarStateArrival records that a peer has the newest far state, if it has all its bytes, and the log that names
-// them.
+// recordSnapshotArrival marks the newest off-site snapshot as complete on a peer, once the peer has both its data and
+// the log entries that refer to that data.
 func (j *Jobs) recordSnapshotArrival(ctx context.Context, id cluster.PeerID) error {
 	number, index, err := j.repairer.storedOffsiteSnapshot(id)
 	if number == 0 {
@@ -173,13 +179,13 @@ func (j *Jobs) recordSnapshotArrival(ctx context.Context, id cluster.PeerID) err
 
 	includesPeer := func(peers []cluster.PeerID) bool { return slices.Contains(peers, id) }
 
-	// Each step waits until the peer's log has the one before.
+	// Each step waits until the previous one has reached the peer's log.
 	for _, step := range []meta.FarStateStep{meta.FarStored, meta.FarCommitted, meta.FarArrived} {
 		replicated, err := j.hooks.AwaitLogReplicas(ctx, index, includesPeer)
 		if !replicated || err != nil {
 			return err
 		}
-		if step == meta.FarArrived { // the log notes a lost copy only from FarStored on
+		if step == meta.FarArrived { // recheck, because lost replicas are tracked only after FarStored
 			if stillStored, _, err := j.repairer.storedOffsiteSnapshot(id); stillStored != number {
 				return err
 			}

@@ -12,7 +12,7 @@ import (
 	"dfs/net/cluster"
 )
 
-// The far peer withdraws a copy during each of the three waits for its log, and then during none.
+// The off-site peer loses a replica during each of the three waits for its log in turn. The last round loses none.
 func TestFarStateIsIncompleteIfCopyIsWithdrawnMeanwhile(t *testing.T) {
 	for lossDuringWait, wantComplete := range []bool{false, false, false, true} {
 		r := newRig(t, 2)

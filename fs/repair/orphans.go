@@ -12,24 +12,27 @@ import (
 	"dfs/net/caps"
 )
 
-const opInodesMax = 512 // inodes in one op
+const opInodesMax = 512 // maximum inodes per op
 
 var (
-	orphansMax = caps.New("orphans in a pass", 1<<14, 4) // rm -rf makes fewer between two passes
-	// The leader remembers the creation of this number of inodes. The others wait for absent mounts.
+	orphansMax = caps.New("orphans in a pass", 1<<14, 4) // more than rm -rf creates between two passes
+	// creationsMax bounds the creationLog. An orphan that is not in it must wait for all absent mounts.
 	creationsMax = caps.New("remembered creations", 1<<19, 4)
 )
 
-// AbsentSession is a session whose mount has no lease. The mount has shown no change from the index Unseen on.
+// AbsentSession is a session whose mount has lost its lease. The mount has not seen the change at log index
+// FirstUnseen, or any later one.
 type AbsentSession struct{ Session, FirstUnseen uint64 }
 
-// ReapOrphans deletes orphans (files without a name) that no mount has open, and trims truncated files. sessions are
-// those of all peers that may have files open. A mount may have opened a file just before its last name was removed,
-// and not have reported that yet. So one pass only notes an orphan. A later pass deletes it, once every session has
-// sent a report that is newer than the state in which the orphan was noted, and no report lists the file as open.
+// ReapOrphans deletes orphans (unlinked inodes) that no mount has open, and trims truncated files. sessions lists all
+// sessions that may have files open.
 //
-// An absent session need not report for files that it has never seen (Repairer.Applied), nor for files that
-// were already in the trash at its last report. The list of absent sessions must be newer than the previous pass.
+// A mount may have opened a file just before it was unlinked, and not have reported that yet. Deletion therefore takes
+// two passes. The first lists the orphan at some log index. A later one deletes it once every session has reported at
+// or after that index, and no report lists the file as open.
+//
+// An absent session does not block files that it has never seen (see Repairer.Applied), or that were already in the
+// trash at its last report. absent must have been collected after the previous pass.
 func (rp *Repairer) ReapOrphans(
 	ctx context.Context, reports []PeerSyncWatermarks, sessions []uint64, absent ...AbsentSession,
 ) error {
@@ -59,7 +62,7 @@ func (rp *Repairer) ReapOrphans(
 	if allReported {
 		isOpen := openOrphans(reports, sessions)
 		deletable := slices.DeleteFunc(rp.orphans, func(ino meta.Ino) bool {
-			rp.uncheckedOrphans.Add(ino) // it may be open, or its ReapOrphans may fail
+			rp.uncheckedOrphans.Add(ino) // revisit it, in case it is open or the op fails
 			return isOpen[ino] || mayBeOpen(ino)
 		})
 		rp.orphans = nil
@@ -76,10 +79,10 @@ func (rp *Repairer) ReapOrphans(
 	scanAll := true
 	if len(rp.orphans) == 0 && rp.lastOrphan == 0 {
 		listed, scanAll = rp.uncheckedOrphans.Take(cmp.Compare[meta.Ino])
-		rp.creations.prune(seenIndex, len(absent) > 0) // of the files that were created during this pass
+		rp.creations.prune(seenIndex, len(absent) > 0) // adds the files created during this pass
 	}
 
-	// The next orphans are noted in a view from after the deletions above.
+	// List the next candidates in a view that includes the deletions above.
 	newer, err := rp.opts.View()
 	if err != nil {
 		rp.uncheckedOrphans.MarkAll()
@@ -108,8 +111,8 @@ func (rp *Repairer) ReapOrphans(
 	return rp.proposeWithinBudget(ctx, trims)
 }
 
-// proposeForAWhile is proposeUntilDone for each op in turn, but begins no proposal after reapSlice. The next pass finds
-// the rest. So a pass reaches reapTimeout only if the log stands still, and not because there is much to free.
+// proposeWithinBudget repeats each op until it is done, one op after another, and stops after reapBudget. The next pass
+// picks up the rest. A pass therefore hits reapTimeout only if the log is stalled, not because there is much to free.
 func (rp *Repairer) proposeWithinBudget(ctx context.Context, ops []meta.Op) error {
 	began := time.Now()
 	for _, op := range ops {
@@ -126,14 +129,14 @@ func (rp *Repairer) proposeWithinBudget(ctx context.Context, ops []meta.Op) erro
 	return nil
 }
 
-// leaseExpiredMount is an absent mount for which orphans may wait.
+// absentMount is a mount without a lease, which may block the deletion of orphans.
 type absentMount struct {
 	AbsentSession
 	ackedIndex uint64
 }
 
-// noteSilentMounts notes the mounts for which orphans wait. These orphans may be many, and are not read again until the
-// mounts change. Without such mounts each pass reads all orphans.
+// trackAbsentMounts records the mounts that block orphans. Blocked orphans can be numerous, so they are rescanned only
+// when this set changes. If it is empty, every pass scans all orphans.
 func (rp *Repairer) trackAbsentMounts(absent []AbsentSession, reports []PeerSyncWatermarks) {
 	var mounts []absentMount
 	for _, a := range absent {
@@ -146,8 +149,8 @@ func (rp *Repairer) trackAbsentMounts(absent []AbsentSession, reports []PeerSync
 	rp.absentMounts = mounts
 }
 
-// nextOrphans returns the next orphans to check, without those to skip. They are among the listed inodes, unless it
-// must read all.
+// nextOrphans returns the next candidates for deletion, except those that skip matches. It scans all orphans if all is
+// set, and otherwise checks only the listed inodes.
 func (rp *Repairer) nextOrphans(
 	v *meta.StateView, listed []meta.Ino, all bool, skip func(meta.Ino) bool,
 ) (list []meta.Ino, err error) {
@@ -159,8 +162,7 @@ func (rp *Repairer) nextOrphans(
 	if err != nil {
 		return nil, err
 	}
-	// The mount that has just created a nameless file reports whether it has the file open only after the end of its
-	// delegation. Earlier reports do not count.
+	// Defer new O_TMPFILE files: their mount reports them as open only after their delegation ends.
 	return slices.DeleteFunc(list, func(ino meta.Ino) bool {
 		if skip(ino) {
 			return true
@@ -174,7 +176,8 @@ func (rp *Repairer) nextOrphans(
 	}), nil
 }
 
-// followingOrphans continues after the last orphan and then starts again, so that open orphans do not block the others.
+// scanOrphans returns the next page of orphans. It resumes after the previous page and wraps around, so that open
+// orphans cannot starve the others.
 func (rp *Repairer) scanOrphans(v *meta.StateView) ([]meta.Ino, error) {
 	list, err := v.Orphans(rp.lastOrphan, orphansMax.Max())
 	rp.lastOrphan = 0
@@ -184,7 +187,7 @@ func (rp *Repairer) scanOrphans(v *meta.StateView) ([]meta.Ino, error) {
 	return list, err
 }
 
-// listedOrphans returns those of the inodes that are orphans.
+// filterOrphans returns the inodes in inos that are orphans.
 func filterOrphans(v *meta.StateView, inos []meta.Ino) (list []meta.Ino, err error) {
 	for _, ino := range inos {
 		if isOrphan, err := v.IsOrphan(ino); err != nil {
@@ -210,7 +213,8 @@ func hasMount(reports []PeerSyncWatermarks, session uint64) bool {
 	return !report.NoMount
 }
 
-// silentSessions returns the absent sessions that have not reported after index, and whether all other sessions have.
+// unreportedSessions returns the absent sessions that have not reported up to index, and whether all other sessions
+// have.
 func unreportedSessions(
 	reports []PeerSyncWatermarks, sessions []uint64, absent []AbsentSession, index uint64,
 ) (unreported []AbsentSession, othersReported bool) {
@@ -240,7 +244,7 @@ func openOrphans(reports []PeerSyncWatermarks, sessions []uint64) map[meta.Ino]b
 	return open
 }
 
-// indexSeenByAll returns an index up to which every session may have seen all changes.
+// indexSeenByAll returns the highest log index that every session may have seen.
 func indexSeenByAll(reports []PeerSyncWatermarks, sessions []uint64, absent []AbsentSession) uint64 {
 	minIndex := uint64(math.MaxUint64)
 	for _, s := range sessions {
@@ -253,11 +257,11 @@ func indexSeenByAll(reports []PeerSyncWatermarks, sessions []uint64, absent []Ab
 	return minIndex
 }
 
-// creationLog remembers when inodes were created, as long as some mount may not have seen them. The state does not
-// record that.
+// creationLog remembers the log index at which each inode was created, for as long as some mount may not have seen it.
+// The replicated state does not store this.
 type creationLog struct {
 	mu     sync.Mutex
-	recent []inodeCreation // in the order of the log
+	recent []inodeCreation // in log order
 
 	byIno map[meta.Ino]inodeCreation // used only by ReapOrphans, and filled only while a session is absent
 }
@@ -267,9 +271,9 @@ type inodeCreation struct {
 	index, session uint64
 }
 
-// Applied notes the inodes that a change has created. The leader calls it for each change. It does not block.
+// Applied records the inodes that a change created. The leader calls it for every change. It does not block.
 func (rp *Repairer) Applied(c *meta.Change) {
-	if len(c.Delegated) == 0 || c.Session == 0 { // a mount has each of its new files delegated to it
+	if len(c.Delegated) == 0 || c.Session == 0 { // new files are always delegated to their creator
 		return
 	}
 	creations := &rp.creations
@@ -283,7 +287,7 @@ func (rp *Repairer) Applied(c *meta.Change) {
 	}
 }
 
-// prune forgets the creations up to the index seen. If lookups follow, it prepares the others for them.
+// prune drops the creations up to log index seen. If lookups is set, it indexes the rest for isUnknownTo.
 func (l *creationLog) prune(seen uint64, lookups bool) {
 	l.mu.Lock()
 	l.recent = slices.DeleteFunc(l.recent, func(c inodeCreation) bool { return c.index <= seen })
@@ -302,7 +306,7 @@ func (l *creationLog) prune(seen uint64, lookups bool) {
 	}
 }
 
-// isUnknownTo reports whether another session has created ino too late for the absent mount to see it.
+// isUnknownTo reports whether another session created ino after the absent mount stopped seeing changes.
 func (l *creationLog) isUnknownTo(a AbsentSession, ino meta.Ino) bool {
 	c, known := l.byIno[ino]
 	return known && c.index >= a.FirstUnseen && c.session != a.Session

@@ -12,10 +12,10 @@ import (
 
 const (
 	reapTimeout = 30 * time.Second // time limit of one pass over orphans
-	reapBudget  = reapTimeout / 6  // time for which a pass deletes orphans, and again for which it trims files
+	reapBudget  = reapTimeout / 6  // time per pass for deleting orphans, and again for trimming files
 )
 
-// orphansJob deletes files without a name.
+// orphansJob deletes unlinked files that no mount has open.
 func (j *Jobs) orphansJob() job.Job {
 	return job.Job{
 		Name:    "orphans",
@@ -49,14 +49,14 @@ func (j *Jobs) reapOrphansStep(ctx context.Context) (job.StepResult, error) {
 	err = j.repairer.ReapOrphans(ctx, reports, ids, absent...)
 	isOpen := openOrphans(reports, ids)
 	if slices.ContainsFunc(j.repairer.orphans, func(ino meta.Ino) bool { return !isOpen[ino] }) {
-		j.hooks.AskForReports(j.repairer.orphansIndex) // their room must not wait for peers on standby
+		j.hooks.AskForReports(j.repairer.orphansIndex) // peers on standby report too rarely to free space in time
 	} else {
 		j.repairer.skipOpenOrphans()
 	}
 	return job.More, err
 }
 
-// skipOpenOrphans gives up the noted orphans, which are all open. New ones would have to wait behind them for reports.
+// skipOpenOrphans requeues the current candidates, which are all open, so that new orphans need not wait behind them.
 func (rp *Repairer) skipOpenOrphans() {
 	for _, ino := range rp.orphans {
 		rp.uncheckedOrphans.Add(ino)
@@ -64,8 +64,7 @@ func (rp *Repairer) skipOpenOrphans() {
 	rp.orphans = nil
 }
 
-// UnlinkedInodeWatcher tells the Repairer of each change, so that it learns of new orphans, and which files an absent
-// mount cannot know.
+// UnlinkedInodeWatcher feeds applied log entries to a Repairer, which learns of new orphans and new inodes from them.
 type UnlinkedInodeWatcher struct {
 	Repairer *Repairer
 	Leading  func() bool

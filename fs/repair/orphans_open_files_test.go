@@ -21,9 +21,8 @@ type laggingMount struct {
 	pendingReports []repair.PeerSyncWatermarks
 }
 
-// Three mounts open, unlink and close files. Each lags behind the log, and their reports lag further, while the leader
-// reaps orphans at any moment. An open file must stay readable, and an unlinked file that nobody has open must go in
-// the end.
+// Three mounts open, unlink and close files. Each lags behind the log, and its reports lag even more, while the leader
+// reaps orphans at random times. Open files must stay readable, and closed orphans must eventually be deleted.
 func TestOpenFilesAreNotReaped(t *testing.T) {
 	first, n := testenv.FirstSeed(), testenv.ByTier[uint64](6, 60, 600)
 	if *seedFlag != 0 {

@@ -16,21 +16,23 @@ import (
 	"dfs/net/fault"
 )
 
-// OutdatedCopyPruner decides about the copies on a returned disk that its peer gave up or freed while the disk was
-// away. Some of them may be the last good ones by now, but repair may also need their room.
+// OutdatedCopyPruner deletes outdated replicas from a disk that has come back: those that were dropped or freed while
+// it was offline. It checks each one first, because it may have become the last intact replica.
 type OutdatedCopyPruner struct {
 	ReturnedReplicaRegistrar
 	DropCheck *ReplicaDropSafetyCheck
-	// Latest returns a view that is at least as new as the call, once nobody reads an older one.
+	// LatestView returns a view that is at least as new as the call, after all readers of older views are done.
 	LatestView func(context.Context) (*meta.StateView, error)
 }
 
-// outdatedBatchMax is the number of spans that are decided with one walk over the maps. Each takes 800 bytes meanwhile.
+// outdatedBatchMax is the number of spans handled per scan of the maps. Each takes about 800 bytes of memory.
 var outdatedBatchMax = caps.New("outdated copies in memory", 1<<14, 3)
 
-// Prune calls drop with those of the spans that can go, and reports whether the maps place all others on this peer.
-// Blocks that no map names go at once, and the others through the Gate. Data that still lacks copies stays, apart from
-// neededBytes, which repair requires for its work. Prune overwrites spans.
+// Prune calls drop for the spans that can be deleted. done reports that all remaining spans are assigned to this peer.
+// Prune overwrites spans.
+//
+// Unreferenced blocks are dropped at once, and referenced ones after the drop check. Replicas of under-replicated data
+// are kept, except as necessary to free neededBytes for repair.
 func (o *OutdatedCopyPruner) Prune(
 	ctx context.Context, spans []blockstore.Span, neededBytes int64, drop func([]blockstore.Span) error,
 ) (done bool, err error) {
@@ -55,8 +57,8 @@ func (o *OutdatedCopyPruner) Prune(
 	return done, nil
 }
 
-// withoutOwnSpans removes the spans that a map places on this peer, which are nearly all after the
-// ReturnedReplicaRegistrar's work.
+// withoutAssigned filters out the spans that the metadata assigns to this peer. After ReturnedReplicaRegistrar has run,
+// that is nearly all of them.
 func (o *OutdatedCopyPruner) withoutAssigned(ctx context.Context, spans []blockstore.Span) ([]blockstore.Span, error) {
 	v, err := o.LatestView(ctx)
 	if err != nil {
@@ -88,7 +90,7 @@ func (o *OutdatedCopyPruner) withoutAssigned(ctx context.Context, spans []blocks
 	return slices.DeleteFunc(spans, func(s blockstore.Span) bool { return s.Count == 0 }), nil
 }
 
-// pruneBatch is Prune for at most outdatedBatchMax spans.
+// pruneBatch implements Prune for at most outdatedBatchMax spans.
 func (o *OutdatedCopyPruner) pruneBatch(
 	ctx context.Context, spans []blockstore.Span, neededBytes int64, drop func([]blockstore.Span) error,
 ) (done bool, err error) {
@@ -118,7 +120,7 @@ func (o *OutdatedCopyPruner) pruneBatch(
 	for len(plans) > 0 && ctx.Err() == nil {
 		var batch []*CopyPlan
 		for size := int64(0); len(plans) > 0 && len(batch) < BatchExtents && size < BatchBytes; {
-			n := 1 // clones may name the same blocks, so all pieces of an extent are decided together
+			n := 1 // clones can share blocks, so keep all pieces of an extent in one batch
 			for n < len(plans) && plans[n].Extent.Span.Extent == plans[0].Extent.Span.Extent {
 				n++
 			}
@@ -147,7 +149,7 @@ func (o *OutdatedCopyPruner) pruneBatch(
 	return done && ctx.Err() == nil, ctx.Err()
 }
 
-// plansWithVerdicts returns the pieces with their verdicts, ordered by extent.
+// plansWithVerdicts returns a plan with the redundancy verdict for each piece, grouped by extent.
 func (o *OutdatedCopyPruner) plansWithVerdicts(
 	v *meta.StateView, referenced []meta.InodeExtentPair,
 ) (plans []*CopyPlan, err error) {
@@ -170,8 +172,8 @@ func (o *OutdatedCopyPruner) plansWithVerdicts(
 	return plans, FindPendingDeleters(v, o.Self, byID)
 }
 
-// findDeletable returns the blocks of plans that this peer may delete, and whether the maps place all others on it. If
-// another holder has a bad copy, this peer becomes a holder again, so that the other one can heal it.
+// findDeletable returns the spans of plans that this peer can delete, and whether all the rest is assigned to it. If
+// another holder's replica is bad, this peer registers as a holder again, so that the other can heal from it.
 func (o *OutdatedCopyPruner) findDeletable(
 	ctx context.Context, plans []*CopyPlan,
 ) (deletable []blockstore.Span, allPlaced bool) {
@@ -203,14 +205,14 @@ func (o *OutdatedCopyPruner) findDeletable(
 		if errors.Is(requests[i].Err, fault.Busy) && p.Ino != meta.Striped && len(p.PendingDeleters) == 0 {
 			health, err := o.Store.Examine(ctx, p.Extent.Span.Extent)
 			if err == nil && len(blocksOf(p.Extent).Minus(health.Live.Minus(health.Bad))) == 0 {
-				_ = o.register(ctx, []*CopyPlan{p}) // the copy stays in any case
+				_ = o.register(ctx, []*CopyPlan{p}) // the replica is kept even if this fails
 			}
 		}
 	}
 	return deletableBlocks.without(keptBlocks), allPlaced
 }
 
-// blocksByExtent is a set of blocks of many extents.
+// blocksByExtent is a set of blocks across many extents.
 type blocksByExtent map[blockstore.ID]blockset.Set
 
 func (b blocksByExtent) add(s blockstore.Span) {
@@ -226,9 +228,9 @@ func (b blocksByExtent) without(other blocksByExtent) (spans []blockstore.Span) 
 	return spans
 }
 
-// FindUnreferenced walks over all maps. It returns the parts of the spans that none of them names, and the pieces that
-// name the rest. Blocks that were committed once and are unnamed now can never be named again. It returns fault.Busy
-// while a truncation hides records that a snapshot may still get.
+// FindUnreferenced scans all maps. It returns the parts of spans that no map refers to, and the pieces that refer to
+// the rest. Committed blocks that have become unreferenced can never be referenced again. It returns fault.Busy while a
+// pending truncation hides records that may still move to a snapshot.
 func FindUnreferenced(
 	ctx context.Context, v *meta.StateView, spans []blockstore.Span,
 ) (unreferenced []blockstore.Span, referenced []meta.InodeExtentPair, err error) {

@@ -14,30 +14,31 @@ import (
 	"dfs/net/fault"
 )
 
-// CopyPlan is the change of one record of a map. It is copied or written, synced, and committed in that order. Package
-// rewrite uses the same steps.
+// CopyPlan describes the replacement of one record in a file's map. It is executed in three steps: copy or write the
+// data, sync it, and commit. Package rewrite uses the same steps.
 type CopyPlan struct {
 	meta.UnderReplicated
-	PieceCount int // number of pieces of the extent in the file's map
-	// Peers that must still delete parts of the extent, and would delete a new replica, too; and absent peers.
+	PieceCount int // number of records in the file's map that refer to the extent
+	// PendingDeleters cannot receive a replica, because a pending delete of parts of the extent would destroy it. The
+	// list also includes dead peers.
 	PendingDeleters []cluster.PeerID
-	unhelpfulPeers  []cluster.PeerID // if it is crowded: peers on which another replica or shard would not help
-	NewExtents      []extent.Extent  // the extents that replace it in the map
-	NewHolders      []cluster.PeerID // peers that got a replica and must sync it
-	// Session in which Next was written as new extents; 0 if Next is the old extent with more replicas.
+	unhelpfulPeers  []cluster.PeerID // for a crowded extent: peers that would not improve its spread
+	NewExtents      []extent.Extent  // the records that replace the old one
+	NewHolders      []cluster.PeerID // peers that received a replica and must sync it
+	// Session is the session that wrote NewExtents, or 0 if the plan only adds replicas to the existing extent.
 	Session            uint64
 	Err                error
-	hasDeadHolder      bool // it lacks a replica that a dead member has
-	copiedReadableOnly bool // the new replica has only the readable blocks
+	hasDeadHolder      bool // one of the replicas is on a dead member
+	copiedReadableOnly bool // the new replica lacks the extent's lost blocks
 
-	offsiteTarget   cluster.PeerID   // if set, the plan only gives this far peer its replica
-	postponeOffsite bool             // it fails with errNeedsFarCopy rather than wait for the link to a far peer
-	offsiteHolders  []cluster.PeerID // far peers that get the new extents too, if it is written anew
+	offsiteTarget   cluster.PeerID   // if set, the plan only adds a replica on this off-site peer
+	postponeOffsite bool             // fail with errNeedsOffsiteCopy instead of using the slow link
+	offsiteHolders  []cluster.PeerID // off-site peers that also need the data if it is rewritten
 
-	lostExtents []extent.Extent // fill the gaps in Next, for the blocks that a stripe has lost
+	lostExtents []extent.Extent // placeholders between NewExtents for the lost blocks of a stripe
 }
 
-// BatchSize returns the number of plans in the next batch.
+// BatchSize returns how many of the leading plans fit into one batch.
 func BatchSize(plans []CopyPlan) (n int) {
 	bytes := int64(0)
 	for n < min(BatchExtents, len(plans)) && bytes < BatchBytes {
@@ -47,7 +48,8 @@ func BatchSize(plans []CopyPlan) (n int) {
 	return n
 }
 
-// FindDropping notes in the plans which of their extents a peer must still delete parts of.
+// FindPendingDeleters adds a peer to PendingDeleters of each plan whose extent has freed blocks that the peer has not
+// deleted yet.
 func FindPendingDeleters(v *meta.StateView, id cluster.PeerID, plans map[blockstore.ID][]*CopyPlan) error {
 	for after := uint64(0); ; {
 		freed, err := v.FreedFor(id, after, freedSpansPerRead)
@@ -67,8 +69,8 @@ func FindPendingDeleters(v *meta.StateView, id cluster.PeerID, plans map[blockst
 	}
 }
 
-// CoversExtent reports whether the record in the map covers the whole extent. Overwriting leaves pieces, and a copy of
-// one piece would pass for the extent itself.
+// CoversExtent reports whether the record covers its whole extent. Only such a record can be copied under the extent's
+// ID: a copy of a partly overwritten extent would be mistaken for the whole.
 func (p *CopyPlan) CoversExtent(shared []meta.PeerBlocks) bool {
 	span := p.Extent.Span
 	if l := p.Extent.Location; l.IsSealed() && span.Count != l.Blocks {
@@ -79,7 +81,7 @@ func (p *CopyPlan) CoversExtent(shared []meta.PeerBlocks) bool {
 	}
 	var all blockset.Set
 	for _, h := range shared {
-		if h.Peer.IsZero() { // the far copy of a shard: a replica could meet the shard itself on its new peer
+		if h.Peer.IsZero() { // an off-site copy of a shard; a new replica could collide with the shard
 			return false
 		}
 		all = all.Union(h.Blocks)
@@ -87,6 +89,7 @@ func (p *CopyPlan) CoversExtent(shared []meta.PeerBlocks) bool {
 	return span.First == 0 && all.Len() == span.Count && all.Covers(blockset.Run{End: span.Count})
 }
 
+// PeersOf returns the peer of each entry in shared.
 func PeersOf(shared []meta.PeerBlocks) (ids []cluster.PeerID) {
 	for _, h := range shared {
 		ids = append(ids, h.Peer)
@@ -94,20 +97,20 @@ func PeersOf(shared []meta.PeerBlocks) (ids []cluster.PeerID) {
 	return ids
 }
 
-// PieceCountsByExtent counts the pieces of each extent in a part of a file's map. It is read once for all records in
-// that part.
+// PieceCountsByExtent counts the pieces of each extent in a window of a file's map, so that the window is read only
+// once for all its records.
 type PieceCountsByExtent struct {
 	ino      meta.Ino
 	off, end int64
 	count    map[blockstore.ID]int
 }
 
-// pieceDistanceMax is the largest distance between two pieces of an extent that was written to one place. If an extent
-// was gathered from a larger area, not all of its pieces are seen, and a copy of its first piece may pass for the whole
-// extent. Other pieces for the same peer are then written as new extents.
+// pieceDistanceMax is the largest distance between two pieces of an extent that was written contiguously. For a
+// scattered extent some pieces may lie outside the window, and the first piece may be copied as if it were the whole
+// extent. The other pieces are then rewritten as new extents for that peer.
 const pieceDistanceMax = blockstore.MaxBlocks * blockstore.Size
 
-// Count returns the number of pieces of the extent of s in the map. Call it in the order of the map.
+// Count returns the number of records in the file's map that refer to the extent of s. Call it in map order.
 func (c *PieceCountsByExtent) Count(v *meta.StateView, s meta.UnderReplicated) (int, error) {
 	if off := s.Extent.Off; s.Ino != c.ino || off+pieceDistanceMax > c.end {
 		*c = PieceCountsByExtent{
@@ -127,7 +130,8 @@ func (c *PieceCountsByExtent) Count(v *meta.StateView, s meta.UnderReplicated) (
 	return c.count[s.Extent.Span.Extent], nil
 }
 
-// AddWritten notes the pieces that a session has written for the bytes from off on. The last one gets the tail.
+// AddWritten adds newly written extents, which start at file offset off, to the plan. tail is the number of valid bytes
+// in the last block, as in extent.Extent.Tail.
 func (p *CopyPlan) AddWritten(session uint64, pieces []pool.WrittenExtent, off int64, tail uint16) {
 	p.Session = session
 	for _, x := range pieces {
@@ -140,15 +144,15 @@ func (p *CopyPlan) AddWritten(session uint64, pieces []pool.WrittenExtent, off i
 // Discard deletes the extents that were written for p. Call it only if the commit has certainly failed.
 func (rp *Repairer) Discard(p *CopyPlan) {
 	if p.Session == 0 {
-		return // the map may already name the extent with its new replica; if not, the sweep finds it
+		return // the new replica may already be committed; if not, the sweep deletes it
 	}
 	for _, e := range p.NewExtents {
 		rp.opts.Pool.DeleteLater(e.Span, e.Location.Peers...)
 	}
 }
 
-// Sync syncs every peer that received a copy since restartMark, once. It returns the peers that have their copies
-// on disk.
+// Sync syncs each new holder of the plans once, and reports by peer whether its copies are durable. They are not if the
+// peer has restarted since restartMark.
 func (rp *Repairer) Sync(ctx context.Context, plans []CopyPlan, restartMark uint64) map[cluster.PeerID]bool {
 	var peers []cluster.PeerID
 	for _, p := range plans {
@@ -166,8 +170,8 @@ func (rp *Repairer) Sync(ctx context.Context, plans []CopyPlan, restartMark uint
 	return synced
 }
 
-// CheckDrops takes n plans through the Gate, except those that have failed. nth returns a plan and its drop requests.
-// Extents that were written for a plan are verified, too. A plan that is refused gets its Err, and is discarded.
+// CheckDrops runs the drop check for n plans, skipping those that have already failed. nth returns a plan and its drop
+// requests. Newly written extents are verified too. A plan that fails gets its Err set and is discarded.
 func (rp *Repairer) CheckDrops(ctx context.Context, n int, nth func(int) (*CopyPlan, []*DropRequest)) {
 	var requests []*DropRequest
 	var owners []*CopyPlan
@@ -199,7 +203,7 @@ func (rp *Repairer) CheckDrops(ctx context.Context, n int, nth func(int) (*CopyP
 	}
 }
 
-// failUnsynced gives an Err to the plans with a new copy that may not be on disk, and discards them.
+// failUnsynced fails and discards the plans that have a new replica on a peer that did not sync.
 func (rp *Repairer) failUnsynced(plans []CopyPlan, synced map[cluster.PeerID]bool) {
 	for i := range plans {
 		p := &plans[i]
@@ -212,7 +216,7 @@ func (rp *Repairer) failUnsynced(plans []CopyPlan, synced map[cluster.PeerID]boo
 	}
 }
 
-// commit proposes the change of p in an op of its own.
+// commit commits a single plan in its own op.
 func (rp *Repairer) commit(ctx context.Context, p *CopyPlan) error {
 	switch {
 	case p.Ino == meta.Striped:
@@ -223,10 +227,10 @@ func (rp *Repairer) commit(ctx context.Context, p *CopyPlan) error {
 	return rp.Replace(ctx, p, replacementOf(p))
 }
 
-// Replace proposes that p.Next replaces the old extents. If the session in which they were written has ended, they may
-// have been swept, and no map may name them.
+// Replace proposes op, which replaces the old records with p.NewExtents, and discards these if op is rejected. The op
+// fails if the session that wrote them has ended, because the sweep may have deleted them.
 func (rp *Repairer) Replace(ctx context.Context, p *CopyPlan, op meta.Op) error {
-	if err := ctx.Err(); err != nil { // the sweep would spare the extents for as long as this peer's session lasts
+	if err := ctx.Err(); err != nil { // discard now: the sweep skips the extents of live sessions
 		rp.Discard(p)
 		return err
 	}
@@ -238,7 +242,7 @@ func (rp *Repairer) Replace(ctx context.Context, p *CopyPlan, op meta.Op) error 
 	return err
 }
 
-// proposeWritten proposes an op that names extents which were written in a session, or only old ones if that is 0.
+// proposeWritten proposes an op that refers to extents written in session. 0 means that it has no new extents.
 func (rp *Repairer) proposeWritten(ctx context.Context, session uint64, op meta.Op) (err error) {
 	if session == 0 {
 		_, err = rp.opts.Propose(ctx, op)
@@ -257,7 +261,8 @@ func PointersTo(plans []CopyPlan) []*CopyPlan {
 	return pointers
 }
 
-// ForEachSized is ForEach for work with known sizes in bytes. Many small copies run at once, because they mostly wait.
+// ForEachSized runs fn(0) to fn(n-1) concurrently and waits for all. It limits both the number of running calls and the
+// sum of their sizes in bytes, so many small, latency-bound calls can run at once.
 func ForEachSized(n int, size func(i int) int64, fn func(i int)) {
 	done := make(chan int64) // receives the size of each finished copy
 	running := 0
@@ -285,7 +290,7 @@ func ForEachSized(n int, size func(i int) int64, fn func(i int)) {
 	}
 }
 
-// Without returns the peers in ids that are not in known.
+// Without returns the peers in ids that are not in exclude.
 func Without(ids, exclude []cluster.PeerID) []cluster.PeerID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool { return slices.Contains(exclude, id) })
 }

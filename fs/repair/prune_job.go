@@ -9,22 +9,22 @@ import (
 )
 
 const (
-	// rejudgeInterval is the time after which a pass judges all history again if a layout has changed, so that the data
-	// that only snapshots hold follows it. After other changes that happens daily.
+	// layoutRescanInterval is the minimum time between full rescans of the history after layout changes. The rescan
+	// applies the new layout to data that only snapshots hold. After other changes it runs daily.
 	layoutRescanInterval = time.Hour
 	// pruneSleepRatio is the pause after a pass, as a multiple of its duration. A deleted snapshot ends the pause.
 	pruneSleepRatio = 5
 )
 
-// snapshotHistoryPruner is the leader's work on the history of snapshots.
+// snapshotHistoryPruner is the state of pruneJob on the leader.
 type snapshotHistoryPruner struct {
 	repairer          *Repairer
-	prunedChangeCount uint64 // count of the history's changes before the last pass
-	indexAtReset      uint64 // of the state when the pruner was new
-	layoutsAtReset    uint64 // count of changed layouts at that time
+	prunedChangeCount uint64 // History.Count before the last pass
+	indexAtReset      uint64 // log index at the last reset
+	layoutsAtReset    uint64 // History.Layouts at the last reset
 	pruner            meta.HistoryPruner
-	resetAt           time.Time // when the pruner was new
-	nextPassAt        time.Time // end of the pause
+	resetAt           time.Time
+	nextPassAt        time.Time // end of the pause after the last pass
 }
 
 // pruneJob drops the history that no snapshot needs, and so frees the space of deleted snapshots.
@@ -41,6 +41,7 @@ func (j *Jobs) pruneJob() job.Job {
 	}
 }
 
+// reset discards all progress, so that the next pass scans the whole history.
 func (p *snapshotHistoryPruner) reset() {
 	*p = snapshotHistoryPruner{
 		repairer:       p.repairer,
@@ -96,7 +97,7 @@ func (p *snapshotHistoryPruner) isOutdated() bool {
 	return outdated || err != nil
 }
 
-// Prune takes p through one pass. After an error p is of no further use.
+// Prune runs one pass of p. After an error, p must not be reused.
 func (rp *Repairer) Prune(ctx context.Context, p *meta.HistoryPruner) error {
 	for {
 		began := time.Now()

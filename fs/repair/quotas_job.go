@@ -8,9 +8,9 @@ import (
 	"dfs/fs/meta"
 )
 
-const quotaDirsPerOp = 256 // directories in one op
+const quotaDirsPerOp = 256 // maximum directories per op
 
-// quotasJob counts the files below directories whose quota was set or removed.
+// quotasJob recounts the usage of directory trees whose quota was set or removed.
 func (j *Jobs) quotasJob() job.Job {
 	return job.Job{
 		Name:     "quotas",
@@ -22,7 +22,8 @@ func (j *Jobs) quotasJob() job.Job {
 	}
 }
 
-// countTrees goes round the listed directories until none is left. One of them may have to wait for the others.
+// countTrees cycles through the directories that await a count until none is left. It may need several rounds, because
+// one directory can depend on another.
 func (j *Jobs) countTrees(ctx context.Context) (job.StepResult, error) {
 	for after := meta.Ino(0); ; {
 		v, err := j.repairer.opts.View()

@@ -12,32 +12,32 @@ import (
 	"dfs/net/clock"
 )
 
-const auditRetryPause = 500 * time.Millisecond // least pause before copies that were refused are checked again
+const auditRetryPause = 500 * time.Millisecond // minimum delay before a failed check is retried
 
-// PreRemovalReplicaAudit takes all copies of a peer or a disk through the Gate, before they are given up at once.
+// PreRemovalReplicaAudit verifies that each replica on a peer or disk exists elsewhere, before that peer or disk is
+// removed.
 type PreRemovalReplicaAudit struct {
 	DropCheck *ReplicaDropSafetyCheck
 	View      func() (*meta.StateView, error)
-	// Find returns the drop requests after a position of the walk over all extents, as
-	// meta.StateView.Replicas does.
+	// Find returns the next page of drop requests after the cursor. It pages like meta.StateView.Replicas.
 	Find func(
 		*meta.StateView, meta.ExtentScanCursor,
 	) (list []*DropRequest, next meta.ExtentScanCursor, done bool, err error)
-	// Tries is how often a request may be refused before Run fails. 0 means no limit.
+	// MaxTries is the number of attempts per page before Run fails. 0 means no limit.
 	MaxTries int
 
 	mu       sync.Mutex
 	progress AuditProgress
 }
 
-// AuditProgress says how far a PreRemovalReplicaAudit is.
+// AuditProgress is the progress of a PreRemovalReplicaAudit.
 type AuditProgress struct {
 	Bytes, Total int64
-	LastErr      error // the last refusal, until it is overcome
+	LastErr      error // why the audit is blocked; nil while it advances
 	Done         bool
 }
 
-// Progress is safe for concurrent use.
+// Progress returns the current progress. It is safe for concurrent use.
 func (a *PreRemovalReplicaAudit) Progress() AuditProgress {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -51,9 +51,9 @@ func (a *PreRemovalReplicaAudit) updateProgress(change func(*AuditProgress)) {
 	a.progress.Total = max(a.progress.Total, a.progress.Bytes)
 }
 
-// Run returns nil once all requests have passed.
+// Run audits all replicas, and returns nil once every request has passed the drop check.
 func (a *PreRemovalReplicaAudit) Run(ctx context.Context) error {
-	// The first walk only adds up the bytes, for the progress.
+	// The first walk only computes the total for progress reports.
 	err := a.walk(ctx, func(list []*DropRequest) error {
 		a.updateProgress(func(p *AuditProgress) {
 			for _, r := range list {
@@ -66,14 +66,14 @@ func (a *PreRemovalReplicaAudit) Run(ctx context.Context) error {
 		return err
 	}
 
-	passedKeys := map[string]bool{} // in the present part of the walk
+	passedKeys := map[string]bool{} // requests of the current page that have passed
 	err = a.walk(ctx, func(list []*DropRequest) error { return a.checkRequests(ctx, list, passedKeys) })
 	a.updateProgress(func(p *AuditProgress) { p.Done = err == nil })
 	return err
 }
 
-// walk passes the requests to work, part by part. After an error it finds the same part again in a new view, because
-// its files may have been deleted or repaired.
+// walk calls work for each page of requests. After an error it reloads the same page from a new view, because its files
+// may have been deleted or repaired in the meantime.
 func (a *PreRemovalReplicaAudit) walk(ctx context.Context, work func([]*DropRequest) error) error {
 	var pos meta.ExtentScanCursor
 	for tries := 1; ctx.Err() == nil; tries++ {
@@ -92,7 +92,7 @@ func (a *PreRemovalReplicaAudit) walk(ctx context.Context, work func([]*DropRequ
 		case tries == 1:
 			clock.Sleep(ctx, auditRetryPause)
 		default:
-			clock.Sleep(ctx, max(auditRetryPause, time.Since(began))) // leaves the disks time for healing
+			clock.Sleep(ctx, max(auditRetryPause, time.Since(began))) // keep the disks free for healing half the time
 		}
 	}
 	return ctx.Err()
@@ -109,8 +109,8 @@ func (a *PreRemovalReplicaAudit) findRequests(
 	return a.Find(v, pos)
 }
 
-// checkRequests checks the requests that have not passed yet, and returns a refusal. If there is none, it clears
-// passedKeys.
+// checkRequests checks the requests that are not in passedKeys, and returns the first failure. Once the whole page has
+// passed, it clears passedKeys.
 func (a *PreRemovalReplicaAudit) checkRequests(
 	ctx context.Context, list []*DropRequest, passedKeys map[string]bool,
 ) (refusal error) {

@@ -1,17 +1,22 @@
-// Package repair finishes the work that the committed state shows as unfinished: extents with too few copies, commits
-// that may not be on disk, orphans that nobody has open, untrimmed truncations, freed blocks that were not deleted, and
-// extents that were written but never committed. Data that is sound is the business of package rewrite.
+// Package repair restores redundancy and reclaims space. It replicates under-replicated extents, marks synced commits
+// as durable, deletes unlinked files and freed blocks, and finds and heals corrupt replicas. Package rewrite handles
+// healthy data that should be stored in another way.
 //
-// All loops here have the same form. They read a view, decide, do a bounded piece of work, and propose one op that says
-// it is done. Unfinished work shows in the next view. So every step may be interrupted, repeated, or continued by a new
+// Every loop here reads a view of the replicated state, does a bounded amount of work, and proposes an op that records
+// the result. The next view shows the remaining work, so any step can be interrupted, repeated, or continued by a new
 // leader.
 //
-// Repairer does this for the whole drive, on the leader, and Jobs says when. The other types handle the peer's own
-// store, and package upkeep runs them. StartupVerifier and MissingReplicaDetector find extents that a power cut has
-// removed, FreedBlockDeleter deletes freed blocks, OrphanSweeper deletes extents that were never committed, Scrubber
-// finds rot, and LocalReplicaRepairer repairs it.
+// Repairer does the cluster-wide work on the leader, and Jobs schedules it. The other types maintain a peer's local
+// store, and package upkeep runs them:
 //
-// Whoever gives up a copy of data that is still needed asks the ReplicaDropSafetyCheck (Options.Gate) first.
+//   - StartupVerifier and MissingReplicaDetector find replicas lost in a power cut or with a disk.
+//   - FreedBlockDeleter deletes freed blocks, and OrphanSweeper deletes extents that were never committed.
+//   - Scrubber finds bit rot, and LocalReplicaRepairer heals it.
+//
+// Code that drops a replica of live data must pass ReplicaDropSafetyCheck (Options.DropCheck) first.
+//
+// A piece is the part of an extent that one record of a file's map refers to. Off-site peers and off-site snapshots are
+// called far peers and far states in packages meta and placement.
 package repair
 
 import (
@@ -51,43 +56,44 @@ type BlockDataPlane interface {
 		relieved ...cluster.PeerID) (pool.Stripe, error)
 	SyncEach(ctx context.Context, peers []cluster.PeerID) []error
 	RestartMark() uint64
-	RestartedSince(peer cluster.PeerID, mark uint64) bool // then it may have lost unsynced bytes
-	// Deletes, in the background, extents that no map will ever name.
+	RestartedSince(peer cluster.PeerID, mark uint64) bool // if so, unsynced data may be lost
+	// DeleteLater deletes uncommitted extents in the background.
 	DeleteLater(s blockstore.Span, peers ...cluster.PeerID)
 }
 
-// Options are the options of a Repairer.
+// Options configures a Repairer.
 type Options struct {
-	Session uint64                          // session of this peer, recorded with everything that it writes
-	View    func() (*meta.StateView, error) // the newest state
+	Session uint64                          // this peer's session; tags each extent it writes
+	View    func() (*meta.StateView, error) // returns the newest local state
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 	History *meta.SnapshotChangeTracker // subscribed to the state; only the jobs need it
-	// ProposeUnder is Propose of an op that names extents written in a session. If that session has ended, it returns
-	// fault.Conflict.
+	// ProposeInSession proposes an op that refers to extents written in the given session. It returns fault.Conflict if
+	// that session has ended.
 	ProposeInSession func(ctx context.Context, session uint64, op meta.Op) (meta.Result, error)
-	// Recall makes the mount of a session flush a file that is delegated to it, and end the delegation.
+	// Recall asks the session's mount to flush a delegated file and end the delegation.
 	Recall    func(ctx context.Context, session uint64, ino meta.Ino) error
 	Members   func() cluster.View
 	Pool      BlockDataPlane
 	DropCheck *ReplicaDropSafetyCheck
-	PolicyFor func(layout placement.Layout, holders []cluster.PeerID) placement.Policy // selects the peers for further replicas
-	// maximum bytes a second that RestoreCopies copies, and that balancing and encryption each write; 0: no limit
+	// PolicyFor returns the placement policy for additional replicas.
+	PolicyFor func(layout placement.Layout, holders []cluster.PeerID) placement.Policy
+	// Rate limits repair, rebalancing and encryption to this many bytes/s each. 0 means no limit.
 	Rate int64
 	Log  *slog.Logger
 }
 
-// Repairer runs the leader's passes. Two passes of one kind must not run at the same time.
+// Repairer runs the leader's repair passes. Two passes of the same kind must not run concurrently.
 type Repairer struct {
 	opts             Options
 	session          atomic.Uint64
-	rate             job.RateLimiter // of RestoreCopies
+	rate             job.RateLimiter // throttles RestoreCopies
 	offsiteThrottles offsiteThrottles
 
-	orphans          []meta.Ino // for ReapOrphans: orphans that were seen, and may still be open
-	orphansIndex     uint64     // index of the state in which they were seen
-	lastOrphan       meta.Ino
-	absentMounts     []absentMount          // in the last pass
-	uncheckedOrphans job.DirtySet[meta.Ino] // orphans that are not known to wait for these mounts
+	orphans          []meta.Ino             // candidates of ReapOrphans, which may still be open
+	orphansIndex     uint64                 // log index at which the candidates were listed
+	lastOrphan       meta.Ino               // where the scan of all orphans resumes
+	absentMounts     []absentMount          // mounts that the last pass waited for
+	uncheckedOrphans job.DirtySet[meta.Ino] // orphans to examine in the next pass
 	creations        creationLog
 }
 
@@ -99,8 +105,8 @@ func New(opts Options) *Repairer {
 	return rp
 }
 
-// recallTimeout is how long a pass waits for a mount's answer. A slower mount continues its flush, and the next pass
-// finds it done.
+// recallTimeout limits the wait for a mount to end a delegation. A slower mount keeps flushing, and the next pass finds
+// the delegation ended.
 const recallTimeout = time.Second
 
 // Recall ends the delegation of a file, because a delegated file cannot be rewritten.
@@ -116,8 +122,8 @@ func (rp *Repairer) Recall(ctx context.Context, file meta.Inode) error {
 // Options returns the options of rp.
 func (rp *Repairer) Options() Options { return rp.opts }
 
-// Session returns the present session of this peer.
+// Session returns this peer's current session.
 func (rp *Repairer) Session() uint64 { return rp.session.Load() }
 
-// SetSession sets a new session of this peer.
+// SetSession switches to a new session of this peer.
 func (rp *Repairer) SetSession(session uint64) { rp.session.Store(session) }

@@ -13,18 +13,18 @@ import (
 	"dfs/net/fault"
 )
 
-// ReturnedDiskStore is the part of a peer's own store that a ReturnedReplicaRegistrar uses.
+// ReturnedDiskStore is the part of the local store that a ReturnedReplicaRegistrar uses.
 type ReturnedDiskStore interface {
 	IndexedStore
 	Examine(context.Context, blockstore.ID) (blockstore.ExtentHealth, error)
-	// CancelDeletes makes sure that no earlier delete or power cut removes the blocks that the store has of some
-	// extents now.
+	// CancelDeletes ensures that the extents' current blocks survive any pending delete and any power cut.
 	CancelDeletes(context.Context, ...blockstore.ID) error
 }
 
-// ReturnedReplicaRegistrar undoes the work of MissingReplicaDetector for a disk that has come back. It enters this peer
-// in the maps again wherever repair has not replaced its copy, or the other holders are gone. It asks only the store's
-// index, like the survey after a start. The Gate reads such a copy before another one is given up.
+// ReturnedReplicaRegistrar registers the replicas on a disk that has come back, reversing MissingReplicaDetector. It
+// adds this peer as a holder wherever repair has not yet replaced its replica, or the other holders are gone.
+//
+// It consults only the store's index. The drop check reads such a replica before any other is dropped.
 type ReturnedReplicaRegistrar struct {
 	Self    cluster.PeerID
 	View    func() (*meta.StateView, error)
@@ -33,7 +33,7 @@ type ReturnedReplicaRegistrar struct {
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 }
 
-// LivingPeers returns the members that may still supply their replicas.
+// LivingPeers returns the members that gossip has not declared dead.
 func LivingPeers(members cluster.View) (ids []cluster.PeerID) {
 	for _, p := range members.Peers {
 		if p.Seen != cluster.Dead {
@@ -43,8 +43,8 @@ func LivingPeers(members cluster.View) (ids []cluster.PeerID) {
 	return ids
 }
 
-// Pass adds this peer to the locations of the pieces that its store has, and that need it. It returns their number, and
-// the number of pieces that need another pass.
+// Pass adds this peer as a holder of the locally stored pieces that need another replica. It returns how many pieces it
+// registered, and how many need another pass.
 func (r *ReturnedReplicaRegistrar) Pass(ctx context.Context) (registered, postponed int, err error) {
 	var pos meta.ExtentScanCursor
 	for done := false; !done && err == nil; {
@@ -54,7 +54,7 @@ func (r *ReturnedReplicaRegistrar) Pass(ctx context.Context) (registered, postpo
 		}
 
 		postponed += len(plans)
-		// This peer must first delete its freed parts of these extents, which would take the reclaimed blocks too.
+		// Postpone extents with pending deletes on this peer, which would also delete the registered blocks.
 		plans = slices.DeleteFunc(plans, func(p *CopyPlan) bool { return len(p.PendingDeleters) > 0 })
 		if err = r.register(ctx, plans); err != nil {
 			break
@@ -75,7 +75,7 @@ func (r *ReturnedReplicaRegistrar) Pass(ctx context.Context) (registered, postpo
 	return registered, postponed, err
 }
 
-// nextReclaimable returns the next pieces that the store's index has, and that need this peer as a further holder.
+// nextCandidates returns plans for the next page of pieces that are in the local store and need another holder.
 func (r *ReturnedReplicaRegistrar) nextCandidates(
 	ctx context.Context, pos meta.ExtentScanCursor,
 ) (plans []*CopyPlan, next meta.ExtentScanCursor, done bool, err error) {
@@ -127,7 +127,7 @@ func (r *ReturnedReplicaRegistrar) nextCandidates(
 	return plans, next, done, err
 }
 
-// improvesPlacement reports whether a copy on this peer brings data closer to its goal.
+// improvesPlacement reports whether a replica on this peer brings the data closer to its redundancy goal.
 func (r *ReturnedReplicaRegistrar) improvesPlacement(
 	checker *placement.RedundancyChecker, g placement.RedundancyGoal, holders []cluster.PeerID,
 ) bool {
@@ -136,7 +136,7 @@ func (r *ReturnedReplicaRegistrar) improvesPlacement(
 	return without.Have < min(without.Want, with.Have) || with.Crowded < without.Crowded || with.Late < without.Late
 }
 
-// reclaim adds this peer to the locations of pieces, which are in the order of the maps. It sets Err of each.
+// register adds this peer as a holder of each plan's piece, and sets the plan's Err. The plans must be in map order.
 func (r *ReturnedReplicaRegistrar) register(ctx context.Context, plans []*CopyPlan) error {
 	if len(plans) == 0 {
 		return nil
@@ -159,10 +159,10 @@ func (r *ReturnedReplicaRegistrar) register(ctx context.Context, plans []*CopyPl
 	return nil
 }
 
-// proposeAsHolder proposes this peer as a further holder of some pieces of a file.
+// proposeAsHolder proposes this peer as an additional holder of pieces of one file.
 func (r *ReturnedReplicaRegistrar) proposeAsHolder(ctx context.Context, pieces []meta.InodeExtentPair) error {
 	op := meta.ReplaceExtents{Ino: pieces[0].Ino}
-	members := r.Members() // newer than the pieces, or a holder that has just joined would seem removed
+	members := r.Members() // read after the pieces, or a holder that just joined would look removed
 	for _, p := range pieces {
 		next := p.Extent
 		if live, err := r.Store.Live(ctx, next.Span.Extent); err != nil || len(blocksOf(next).Minus(live)) > 0 {
@@ -175,14 +175,14 @@ func (r *ReturnedReplicaRegistrar) proposeAsHolder(ctx context.Context, pieces [
 	}
 
 	_, err := r.Propose(ctx, op)
-	if errors.Is(err, fault.Conflict) { // Replace refuses a peer that once had a part of a shared extent
+	if errors.Is(err, fault.Conflict) { // ReplaceExtents rejects a former holder of a shared extent
 		_, err = r.Propose(ctx, meta.AddDamagedExtentReplica{ReplaceExtents: op})
 	}
 	return err
 }
 
-// isBeingReclaimed reports whether a peer that is checking its store has a piece without being its holder. That peer is
-// about to enter it in the map, so a copy would be wasted.
+// isOnReturnedDisk reports whether a surveying peer stores the piece without being listed as its holder. That peer is
+// about to register the replica, so copying it would be wasted work.
 func (d *ReplicaDropSafetyCheck) isOnReturnedDisk(ctx context.Context, p *CopyPlan) bool {
 	return d.IndexedBlocks != nil && slices.ContainsFunc(d.Members().Peers, func(m cluster.Peer) bool {
 		return m.Surveying && m.Available() && !slices.Contains(p.Extent.Holders(), m.ID) &&

@@ -31,7 +31,8 @@ func (s *deleteIgnoringStore) Live(ctx context.Context, id blockstore.ID) (block
 	return health.Live, err
 }
 
-// A peer gives up the replicas of a missing disk. The other peer fails, and the disk comes back with the last copies.
+// A peer withdraws the replicas of an offline disk. The other peer then fails, and the disk returns with the last
+// copies.
 func TestLastCopyOnReturnedDiskIsReclaimed(t *testing.T) {
 	for _, removed := range []bool{false, true} {
 		r := newRig(t, 2)
@@ -85,7 +86,7 @@ func TestLastCopyOnReturnedDiskIsReclaimed(t *testing.T) {
 	}
 }
 
-// withdrawReplicas takes a peer out of the locations of a file, while its store misses the deletes.
+// withdrawReplicas removes a peer as a holder of a file, while its store misses the resulting deletes.
 func (r *repairRig) withdrawReplicas(i int, ino meta.Ino) *repair.ReturnedReplicaRegistrar {
 	store := &deleteIgnoringStore{Store: r.stores[i]}
 	r.deleters[i].Store = store

@@ -90,7 +90,7 @@ func TestNewLeaderFreesCopiesOfInterruptedMove(t *testing.T) {
 	}
 }
 
-// A copy that does not answer, or turns out to be bad, is no reason to give up another one.
+// No replica is dropped while another one is unreachable or corrupt.
 func TestAlignKeepsCopiesWhileOthersAreNotVerified(t *testing.T) {
 	for name, method := range map[string]faulty.Method{"unreadable": faulty.Get, "not synced": faulty.Sync} {
 		t.Run(name, func(t *testing.T) {
@@ -143,7 +143,7 @@ func TestAlignToleratesConcurrentChanges(t *testing.T) {
 			return
 		}
 
-		// The twin leaves the replica that this file is about to name, which is freed.
+		// The clone drops the replica that this file is about to adopt, which frees it.
 		wantPeers[replace.Ino], wantPeers[clone] = replace.Old[0].Location.Peers, replace.Old[0].Location.Peers
 		e := r.extents(clone)[0]
 		next := e

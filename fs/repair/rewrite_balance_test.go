@@ -134,7 +134,7 @@ func TestShardsMoveToANewPeer(t *testing.T) {
 	r.checkStoresMatchMaps(inos...)
 }
 
-// The copies of a file share its blocks, and go on doing so: its extents move once, and all names follow.
+// Clones keep sharing their blocks: each extent moves once, and all references follow.
 func TestBalanceMovesSharedExtentsForAllClones(t *testing.T) {
 	r := newRig(t, 3)
 	var inos []meta.Ino
@@ -171,7 +171,7 @@ func TestBalanceMovesSharedExtentsForAllClones(t *testing.T) {
 	r.checkStoresMatchMaps(inos...)
 }
 
-// Whatever goes wrong between the copy and the op, the old replica stays until the new one is named.
+// Whatever fails between the copy and the commit, the old replica stays until the new one is committed.
 func TestFailedMoveLosesNoData(t *testing.T) {
 	for name, disturb := range map[string]func(r *repairRig, f *meta.Inode, to cluster.PeerID) (data []byte){
 		"the file is overwritten": func(r *repairRig, f *meta.Inode, _ cluster.PeerID) []byte {
@@ -252,7 +252,7 @@ func TestBalanceDoesNotCommitUnreadableReplica(t *testing.T) {
 	}
 }
 
-// A stopped run moves nothing more, and a dry run (Look) moves nothing at all.
+// A stopped run moves nothing more, and a dry run moves nothing at all.
 func TestStoppedOrDryRunBalanceMovesNothing(t *testing.T) {
 	r := newRig(t, 2)
 	for i := range 10 {

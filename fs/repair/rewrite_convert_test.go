@@ -123,7 +123,7 @@ func TestConversionSkipsRecentAndReplicatedFiles(t *testing.T) {
 	}
 }
 
-// A conversion that fails at any step keeps the old data, and nothing else remains in the end.
+// A conversion that fails at any step keeps the old data, and leaks no extents.
 func TestFailedConversionKeepsReplicas(t *testing.T) {
 	for name, injectFailure := range map[string]func(r *repairRig){
 		"a peer dies": func(r *repairRig) { r.setAway(true, r.ids[0], r.ids[1]) },

@@ -36,7 +36,8 @@ func (s *snapshotRig) patchImage(pages, n int) {
 	}
 }
 
-// Random histories of one image. Each walk leaves few pieces, all snapshots, no further blocks, and no further work.
+// One disk image gets random writes and snapshots. After each walk it must have few pieces and intact snapshots, with
+// no leaked blocks and no work left.
 func TestDefragmentationBoundsPiecesUnderRandomSnapshots(t *testing.T) {
 	s, ino := newImageRig(t)
 	rng := testenv.Rand(t)
@@ -181,7 +182,7 @@ func TestConcurrentDefragmentationsWasteFewReads(t *testing.T) {
 			}
 
 			var firstRewrite sync.WaitGroup
-			firstRewrite.Go(func() { _, _ = slowRewriter.DefragmentWindow(ctx, ino, 0) }) // it may lose
+			firstRewrite.Go(func() { _, _ = slowRewriter.DefragmentWindow(ctx, ino, 0) }) // it may lose the race
 			synctest.Wait()
 			if _, err := rival.DefragmentWindow(ctx, ino, 0); err != nil {
 				t.Error(err)

@@ -117,8 +117,7 @@ func TestDefragmentationVisitsOnlyChangedFiles(t *testing.T) {
 	defragmentAndCheck(0, untracked, a, b)
 }
 
-// An open file may be delegated to its mount. Defragmentation requests it, together with the bytes that the mount has
-// not written yet.
+// Defragmentation recalls the delegation of an open file, which flushes the mount's buffered writes.
 func TestOpenFileIsDefragmented(t *testing.T) {
 	r := newRig(t, 3)
 	ino := r.createOpenFile("f", twoCopies)
@@ -143,7 +142,7 @@ func TestDefragmentationRespectsLayoutUnit(t *testing.T) {
 		for i := range size {
 			r.mustWrite(ino, int64(i)*blockstore.Size, data[i*blockstore.Size:(i+1)*blockstore.Size])
 		}
-		if unit == 4 { // pieces of more than one block, but less than four times fewer
+		if unit == 4 { // pieces span several blocks, but their count would shrink less than fourfold
 			r.mustWrite(ino, 0, data)
 		}
 
@@ -201,7 +200,7 @@ func TestDefragmentationKeepsHolesAndTails(t *testing.T) {
 	r.checkStoresMatchMaps(ino)
 }
 
-// If a write comes between the read and the commit, it wins. Only the part that it touches is not rewritten.
+// A write between the read and the commit wins. The rest of the file is still rewritten.
 func TestWriteWinsOverDefragmentation(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r, ino, data := newFragmentedRig(t, twoCopies, 2000, 900)
@@ -305,7 +304,7 @@ func TestRewriteInANewSessionIsNotSwept(t *testing.T) {
 	r.requireContent(ino, data)
 }
 
-// After a long absence of this peer, its rewritten extents may be swept already. So no map may name them.
+// Once the session has ended, its rewritten extents may have been swept, so they must not be committed.
 func TestRewriteOfAnEndedSessionIsNotCommitted(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r, ino, data := newFragmentedRig(t, twoCopies, 300, 200)

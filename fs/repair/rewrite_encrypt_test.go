@@ -127,7 +127,7 @@ func TestEncryptCoversAllExistingPlainData(t *testing.T) {
 	}
 }
 
-// A shared extent that was freed while its other files were still to follow is not named again.
+// A shared extent that was freed before all its files switched to it is not referenced again.
 func TestEncryptDoesNotReuseFreedSharedExtent(t *testing.T) {
 	var encrypted atomic.Bool
 	ring := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) {

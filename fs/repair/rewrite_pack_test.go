@@ -192,7 +192,7 @@ func TestSparsePacksAreRewritten(t *testing.T) {
 	})
 }
 
-// Files that change between the reading and the op keep their new contents, and their places are freed.
+// Files that change between the read and the commit keep their new contents, and their space in the pack is freed.
 func TestPackingSkipsFilesThatChangeMeanwhile(t *testing.T) {
 	runWithRig(t, 2, func(r *repairRig) {
 		s := newSmallFilesRig(r, 24, twoCopies)
@@ -221,7 +221,7 @@ func TestPackingSkipsFilesThatChangeMeanwhile(t *testing.T) {
 	})
 }
 
-// A pack that one peer has not stored, or whose writer's session has ended, is named by no file and disappears.
+// A pack is never committed, and is deleted, if a peer failed to store it or its writer's session has ended.
 func TestFailedPacksChangeNothing(t *testing.T) {
 	runWithRig(t, 2, func(r *repairRig) {
 		s := newSmallFilesRig(r, 20, twoCopies)

@@ -85,7 +85,7 @@ func TestDataIsConvertedToEachNewLayout(t *testing.T) {
 	}
 }
 
-// Files that share blocks become part of one stripe, and go on to share them.
+// Clones are converted into one stripe, and keep sharing their blocks.
 func TestClonesShareAStripe(t *testing.T) {
 	r := newRig(t, 4)
 	data := testBlocks(40, 7)

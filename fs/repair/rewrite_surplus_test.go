@@ -9,7 +9,7 @@ import (
 	"dfs/net/cluster"
 )
 
-// Rot is unknown until a read or the scrub finds it. So a surplus replica may be the only good one.
+// Bit rot goes unnoticed until the data is read, so a surplus replica may be the only intact one.
 func TestDropSurplusKeepsLastGoodReplica(t *testing.T) {
 	r := newRig(t, 3)
 	ino := r.createFile("f", twoCopies)

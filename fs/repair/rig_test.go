@@ -287,7 +287,7 @@ func (r *repairRig) propose(ctx context.Context, op meta.Op) (meta.Result, error
 	return r.proposeUnder(ctx, 0, op)
 }
 
-// proposeUnder is propose for extents written in a session.
+// proposeUnder is like propose, but fails if the given session has ended.
 func (r *repairRig) proposeUnder(_ context.Context, session uint64, op meta.Op) (meta.Result, error) {
 	r.mu.Lock()
 	r.ops = append(r.ops, op)
@@ -302,7 +302,7 @@ func (r *repairRig) proposeUnder(_ context.Context, session uint64, op meta.Op) 
 	return r.apply(op)
 }
 
-// recall plays a mount: it flushes its bytes and ends the delegation of the file.
+// recall acts as a mount: it flushes the file and ends its delegation.
 func (r *repairRig) recall(_ context.Context, session uint64, ino meta.Ino) error {
 	if flush := r.flushOnRecall; flush != nil {
 		r.flushOnRecall = nil
@@ -581,8 +581,7 @@ func readStored(s blockstore.Store, e extent.Extent) ([]byte, error) {
 	return b, s.Get(ctx, span, b)
 }
 
-// shardAt returns the whole shard that a peer holds of the stripe of e. All of a stripe stays while any part of it is
-// named.
+// shardAt returns a peer's whole shard of the stripe of e. A stripe is kept whole while any part of it is referenced.
 func (r *repairRig) shardAt(e extent.Extent, id cluster.PeerID) extent.Extent {
 	r.t.Helper()
 	v := r.metaView()

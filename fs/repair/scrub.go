@@ -18,38 +18,37 @@ import (
 )
 
 const (
-	scrubInterval     = 14 * 24 * time.Hour // length of a normal pass
-	scrubSharedMax    = 1 << 15             // shared extents that a pass remembers
+	scrubInterval     = 14 * 24 * time.Hour // duration and period of a scheduled pass
+	scrubSharedMax    = 1 << 15             // maximum entries in Scrubber.sharedHealth
 	scrubViewRecords  = 512                 // records per view
-	scrubSaveInterval = 30 * time.Second    // time between two saves of the position
-	scrubStartWait    = time.Second         // wait while the peer is starting
-	scrubIdleWait     = time.Minute         // time between two checks of whether a pass is due
+	scrubSaveInterval = 30 * time.Second    // how often the position is saved
+	scrubStartWait    = time.Second         // retry delay while the peer is starting
+	scrubIdleWait     = time.Minute         // how often to check whether a pass is due
 )
 
-// Scrubber slowly reads every replica that this peer should hold according to the state, and reports rotten and missing
-// ones to the LocalReplicaRepairer. It walks over the map, not over the store. So it also finds replicas that the store
-// has forgotten or has in the wrong place.
+// Scrubber reads every replica assigned to this peer, and reports corrupt and missing ones to the LocalReplicaRepairer.
+// It iterates over the maps rather than the store, so it also finds replicas that the store has lost or misplaced.
 //
-// A normal pass reads only in the daily bursts. It takes two weeks, or less if the store is so small that 1 MiB a
-// second is faster. The next one begins two weeks after its beginning. A requested pass reads 64 MiB a second for
-// each disk, at any hour. Both give way on a disk that is in use, and a normal pass makes up for that after the burst.
-// After a restart the pass continues at its position.
+// A scheduled pass starts every two weeks, and reads during the daily maintenance window. It is paced to take those two
+// weeks, but reads at least 1 MiB/s. A fast pass, started by Start, reads 64 MiB/s per disk at any hour. Both yield to
+// other I/O on a busy disk, and a scheduled pass catches up after the window. A pass resumes where it left off after a
+// restart.
 type Scrubber struct {
 	Self       cluster.PeerID
 	Store      blockstore.Mender
 	Disks      ScrubDisks
 	LatestView func(ctx context.Context) (*meta.StateView, error)
-	// this peer's newest state, which has all deletes that it has carried out
+	// View returns the newest local state, which reflects every deletion that this peer has carried out.
 	View        func() (*meta.StateView, error)
-	OnMissing   func(id blockstore.ID, ino meta.Ino) // for an extent that lacks blocks
-	OnRotten    func(id blockstore.ID, ino meta.Ino) // for one with rotten blocks
-	StoredBytes func() int64                         // number of bytes in the store
+	OnMissing   func(id blockstore.ID, ino meta.Ino) // called for an extent with missing blocks
+	OnRotten    func(id blockstore.ID, ino meta.Ino) // called for an extent with corrupt blocks
+	StoredBytes func() int64                         // size of the local store
 	Window      *job.DailyMaintenanceWindow
 
-	// Index is called at the beginning of a pass. It verifies the peer's data outside the blocks. An error ends the
-	// pass.
+	// VerifyMetadata is called at the start of a pass to verify the peer's data other than blocks. An error interrupts
+	// the pass.
 	VerifyMetadata func(ctx context.Context) error
-	// Finish is the last step of a pass, while the disks are still awake. It may be nil.
+	// OnPassEnd is called at the end of a pass, while the disks are still spinning. It may be nil.
 	OnPassEnd func(ctx context.Context)
 
 	Load func() (ScrubState, error) // returns the last saved state, or the zero value
@@ -62,34 +61,34 @@ type Scrubber struct {
 	mu             sync.Mutex
 	state          ScrubState
 	wake           chan struct{}
-	requestSignal  chan struct{} // closed and replaced by a request
+	requestSignal  chan struct{} // closed and replaced by Start and Pause
 	rate           job.RateLimiter
 	lastOtherCheck time.Time // see NoteOtherCheck
 
-	// used only by Run
-	// shared extents that this pass has read since the last request
+	// sharedHealth caches the results for shared extents, until the pass ends or Start or Pause is called. Only Run
+	// uses it.
 	sharedHealth map[blockstore.ID]blockstore.ExtentHealth
 }
 
-// ScrubState is the position of a scrub. It survives restarts.
+// ScrubState is the progress of a scrub. It is persisted across restarts.
 type ScrubState struct {
 	Running   bool                  `json:"running"`
 	Fast      bool                  `json:"fast"`
 	Paused    bool                  `json:"paused"`
 	Cursor    meta.ExtentScanCursor `json:"at"`
-	Began     time.Time             `json:"began"`          // beginning of this pass, or of the last one
+	Began     time.Time             `json:"began"`          // start of the current or last pass
 	Ended     time.Time             `json:"ended,omitzero"` // end of the last complete pass
 	BytesRead int64                 `json:"looked"`         // bytes read in this pass
 	Total     int64                 `json:"total"`          // bytes in the store when the pass began
 	Extents   uint64                `json:"extents"`        // extents read in this pass
 	Found     uint64                `json:"found"`          // bad replicas found in this pass
-	Passes    uint64                `json:"passes"`         // number of complete passes ever
-	FoundEver uint64                `json:"ever"`           // bad replicas found ever
+	Passes    uint64                `json:"passes"`         // completed passes
+	FoundEver uint64                `json:"ever"`           // bad replicas found in all passes
 
-	deferredBytes int64 // bytes that bursts have not read because the disks were in use
+	deferredBytes int64 // bytes to catch up outside the window, because disks were busy
 }
 
-// State returns the current position.
+// State returns the current progress.
 func (s *Scrubber) State() ScrubState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -108,7 +107,7 @@ func (s *Scrubber) Start() {
 	})
 }
 
-// Pause stops the scrub until Start. The position stays.
+// Pause suspends the scrub at its current position until Start is called.
 func (s *Scrubber) Pause() { s.updateState(func(st *ScrubState) { st.Paused = true }) }
 
 func (s *Scrubber) updateState(fn func(*ScrubState)) {
@@ -156,7 +155,7 @@ func (s *Scrubber) beginLocked() {
 	st.Total = s.StoredBytes()
 }
 
-// save saves the state. A failure is logged, and does not stop the scrub.
+// save persists the state. A failure is logged, and does not stop the scrub.
 func (s *Scrubber) save() {
 	if err := s.Save(s.State()); err != nil {
 		s.Log.Warn("scrub: cannot save the position", "err", err)
@@ -189,7 +188,7 @@ func (s *Scrubber) Run(ctx context.Context) error {
 	return nil
 }
 
-// beginIfDue reports whether there is work to do. It begins a pass if one is due.
+// beginIfDue starts a pass if one is due, and reports whether a pass can run now.
 func (s *Scrubber) beginIfDue() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -203,7 +202,7 @@ func (s *Scrubber) beginIfDue() bool {
 	return st.Running
 }
 
-// wait returns after d, after a request, or when ctx ends.
+// wait sleeps for d, or until Start or Pause is called or ctx is cancelled.
 func (s *Scrubber) wait(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
@@ -259,14 +258,14 @@ func (s *Scrubber) finishPass(st ScrubState) {
 	s.mu.Unlock()
 	s.save()
 
-	if st.Extents == 0 { // no news, and on a new peer it would follow the command to join
+	if st.Extents == 0 { // nothing to report, as on a peer that has just joined
 		return
 	}
 	s.Log.Info("scrub: done", "extents", st.Extents, "bytes", st.BytesRead, "bad", st.Found,
 		"took", s.Now().Sub(st.Began).Round(time.Second))
 }
 
-// step checks the next replicas of one view.
+// step verifies the next page of replicas. done reports that it was the last page.
 func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 	v, err := s.LatestView(ctx)
 	if err != nil {
@@ -277,7 +276,7 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 		if !pool.MayBeLogged(piece.Extent.Span.Extent) {
 			return false
 		}
-		inLog, _ := v.AwaitsPeer(piece.Extent.Span.Extent, s.Self) // after an error the store is asked
+		inLog, _ := v.AwaitsPeer(piece.Extent.Span.Extent, s.Self) // on error, check the store anyway
 		return inLog
 	})
 	shared := sharedExtents(v, list)
@@ -298,7 +297,7 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 	defer stop()
 	reads := s.beginReads(readCtx, &readers, list)
 
-	for i, entry := range list { // in order, so that the position never passes an extent that was not read
+	for i, entry := range list { // in order, so that the cursor never skips an unread extent
 		id := entry.Extent.Span.Extent
 		bad := false
 		if r := reads[id]; r != nil {
@@ -319,7 +318,7 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 			if len(health.Bad) > 0 {
 				report = s.OnRotten
 			}
-			report(id, entry.Ino) // even if it has left its file: a snapshot may have it now
+			report(id, entry.Ino) // even if the file no longer uses it, a snapshot may
 		}
 
 		s.mu.Lock()
@@ -329,13 +328,13 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 			s.state.Found++
 			s.state.FoundEver++
 		}
-		if i+1 == len(list) || list[i+1].Place() != entry.Place() { // the shards of a far copy have one place
+		if i+1 == len(list) || list[i+1].Place() != entry.Place() { // off-site shards of a stripe share a cursor
 			s.state.Cursor = entry.Place()
 		}
 		s.mu.Unlock()
 	}
 
-	readers.Wait() // for their last pauses
+	readers.Wait() // includes their final throttling delay
 	if ctx.Err() != nil {
 		return false, ctx.Err()
 	}
@@ -346,7 +345,7 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 	return done, nil
 }
 
-// wasFreed reports whether the blocks that a read has missed of a piece have left its file or this peer meanwhile.
+// wasFreed reports whether the piece's bad blocks were freed or moved off this peer after the page was listed.
 func (s *Scrubber) wasFreed(piece meta.InodeExtentPair, found blockstore.ExtentHealth) bool {
 	v, err := s.View()
 	if err != nil {
@@ -358,8 +357,8 @@ func (s *Scrubber) wasFreed(piece meta.InodeExtentPair, found blockstore.ExtentH
 	return err == nil && len(missingOrBadBlocks(slices.DeleteFunc(current, elsewhere), found)) == 0
 }
 
-// sharedExtents returns the extents of list that several files may name: those of packs, clones and snapshots. After an
-// error, an extent is only read more often.
+// sharedExtents reports which extents in list are shared between files, as in packs, clones and snapshots. Errors are
+// ignored, because they only cause repeated reads.
 func sharedExtents(v *meta.StateView, list []meta.InodeExtentPair) map[blockstore.ID]bool {
 	shared := map[blockstore.ID]bool{}
 	for _, piece := range list {
@@ -372,7 +371,7 @@ func sharedExtents(v *meta.StateView, list []meta.InodeExtentPair) map[blockstor
 	return shared
 }
 
-// cacheHealth keeps the condition of a shared extent for the other files that name it.
+// cacheHealth remembers the result for a shared extent, so that it is not read again for each file.
 func (s *Scrubber) cacheHealth(id blockstore.ID, health blockstore.ExtentHealth) {
 	if s.sharedHealth == nil || len(s.sharedHealth) == scrubSharedMax {
 		s.sharedHealth = map[blockstore.ID]blockstore.ExtentHealth{}

@@ -117,7 +117,7 @@ func TestScrubYieldsToForegroundReads(t *testing.T) {
 	}
 }
 
-// The reads take 12, 72 and 200 hours in all, and the bursts have 39.
+// The reads take 12, 72 and 200 hours in total, and the maintenance windows add up to 39.
 func TestScrubOfADiskThatIsNeverIdleEndsInTime(t *testing.T) {
 	testenv.NeedAll(t, "it scrubs for weeks")
 	const extents = 12_000

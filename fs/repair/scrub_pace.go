@@ -8,22 +8,22 @@ import (
 )
 
 const (
-	scrubWindows = int(scrubInterval/clock.Day) - 1 // over which a normal pass is spread; one is left for delays
+	scrubWindows = int(scrubInterval/clock.Day) - 1 // daily windows per scheduled pass; one is spare
 
-	scrubRateMin   = 1 << 20          // lowest rate, in bytes a second
-	scrubRateFast  = 64 << 20         // rate for each disk of a requested pass, and of one that is far behind
-	scrubSeekBytes = 16 << 10         // in a normal pass, a smaller extent counts as this size
-	scrubPauseMin  = time.Second / 64 // shorter waits are inexact, so they are added up
+	scrubRateMin   = 1 << 20          // minimum rate in bytes/s
+	scrubRateFast  = 64 << 20         // bytes/s per disk for a fast pass, or one that is far behind
+	scrubSeekBytes = 16 << 10         // minimum cost of a read in a scheduled pass, to cover the seek
+	scrubPauseMin  = time.Second / 64 // shorter sleeps are imprecise, so they accumulate
 
-	scrubBusyRatio = 4 // on a disk in use, the pause after a read is this multiple of the read's duration
+	scrubBusyRatio = 4 // on a busy disk, pause for this multiple of each read's duration
 )
 
-// mustWait reports whether the pass has to wait for a person or for the next burst.
+// mustWait reports whether the pass is paused, or must wait for the next maintenance window.
 func (s *Scrubber) mustWait(st ScrubState) bool {
 	return st.Paused || (!st.Fast && st.deferredBytes <= 0 && !s.Window.IsOpen())
 }
 
-// rateOf returns the highest rate of a pass in bytes a second.
+// rateOf returns the rate limit of a pass in bytes/s.
 func (s *Scrubber) rateOf(st ScrubState) int64 {
 	fastRate := scrubRateFast * int64(max(1, s.Disks.UsableCount()))
 	if st.Fast {
@@ -37,8 +37,8 @@ func (s *Scrubber) rateOf(st ScrubState) int64 {
 	return max(scrubRateMin, rateOverWindows(st.Total, scrubWindows), catchUp)
 }
 
-// Forecast returns the rate of a running pass in bytes a second, and the time until its end. resumes is zero unless the
-// pass waits for the next burst.
+// Forecast returns the rate of a running pass in bytes/s, and its remaining time. resumes is the start of the next
+// maintenance window if the pass is waiting, and otherwise zero.
 func (s *Scrubber) Forecast(st ScrubState) (rate int64, left time.Duration, resumes time.Time) {
 	rate = s.rateOf(st)
 	left = time.Duration(max(0, st.Total-st.BytesRead)/rate) * time.Second
@@ -51,15 +51,15 @@ func (s *Scrubber) Forecast(st ScrubState) (rate int64, left time.Duration, resu
 	return rate, left, resumes
 }
 
-// NoteOtherCheck tells the scrub that another check reads the disks now.
+// NoteOtherCheck makes the scrub treat all disks as busy for a second, because another check is reading them.
 func (s *Scrubber) NoteOtherCheck() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lastOtherCheck = time.Now()
 }
 
-// throttleAfterRead keeps a pass to its rate after it has read n bytes from a disk, and leaves most of the time of a
-// disk in use to others.
+// throttleAfterRead sleeps after a read of n bytes, to enforce the rate limit and to leave most of a busy disk's time
+// to other I/O.
 func (s *Scrubber) throttleAfterRead(ctx context.Context, disk int, n int64, took time.Duration) {
 	inUse := s.Disks.InUse(disk)
 	inWindow := s.Window.IsOpen()
@@ -87,7 +87,7 @@ func (s *Scrubber) throttleAfterRead(ctx context.Context, disk int, n int64, too
 	if !inWindow {
 		st.deferredBytes -= n
 	}
-	// Other disks may have read more meanwhile.
+	// Reads on other disks may have made up for the deficit.
 	st.deferredBytes = max(0, min(st.deferredBytes, st.bytesBehind(s.Now())))
 	s.mu.Unlock()
 
@@ -100,14 +100,14 @@ func (s *Scrubber) throttleAfterRead(ctx context.Context, disk int, n int64, too
 	}
 }
 
-// bytesBehind returns the bytes that a normal pass has yet to read today.
+// bytesBehind returns the bytes that a scheduled pass must still read today to stay on schedule.
 func (st ScrubState) bytesBehind(now time.Time) int64 {
 	days := int64(now.Sub(st.Began)/clock.Day) + 1
 	return (st.Total/int64(scrubWindows)+1)*days - st.BytesRead
 }
 
-// pauseAfter returns the pause after a read of n bytes from a disk in use. It is shorter if the pass would otherwise
-// not end in time, although it reads day and night.
+// pauseAfter returns the pause after a read of n bytes from a busy disk. It shortens the pause if the pass would
+// otherwise miss its deadline even when reading around the clock.
 func (st ScrubState) pauseAfter(now time.Time, n int64, took time.Duration) time.Duration {
 	left := st.Began.Add(scrubInterval - clock.Day/2).Sub(now)
 	allowed := time.Duration(float64(left) * float64(n) / float64(max(1, n, st.Total-st.BytesRead)))

@@ -18,7 +18,7 @@ import (
 
 const fullExtentBytes = blockstore.MaxBlocks * blockstore.Size
 
-// hardDisk has every extent, and reads one with a seek and 150 MB a second.
+// hardDisk simulates a disk that has every extent, and reads each with one seek at 150 MB/s.
 type hardDisk struct {
 	blockstore.Mender
 	reads []time.Time
@@ -30,8 +30,8 @@ func (d *hardDisk) Examine(context.Context, blockstore.ID) (blockstore.ExtentHea
 	return blockstore.ExtentHealth{Blocks: blockstore.MaxBlocks, Live: blockset.Of(0, blockstore.MaxBlocks)}, nil
 }
 
-// The default hours verify 8 TB in two weeks, although the machine is off for two days. The store and the hours have a
-// 60th of their size here, so the rates are the real ones.
+// The default maintenance window suffices to scrub 8 TB in two weeks, even if the machine is off for two days. The
+// store and the window are both scaled down 60 times, so the rates are realistic.
 func TestScrubOfLargeDiskStaysWithinMaintenanceHours(t *testing.T) {
 	testenv.NeedAll(t, "it scrubs for weeks")
 	clocktest.RunFor(t, 30*clock.Day, func(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"dfs/fs/meta"
 )
 
-// ScrubDisks is disks.Store.
+// ScrubDisks is the part of disks.Store that a Scrubber uses to schedule its reads.
 type ScrubDisks interface {
 	UsableCount() int
 	DiskOf(context.Context, blockstore.ID) int
@@ -24,8 +24,8 @@ type scrubRead struct {
 	err       error
 }
 
-// beginReads reads the extents of list on all disks at once, and on each disk in order. A fragmented map names an
-// extent many times, but it is read once. The result lacks the shared extents that this pass knows to be good.
+// beginReads starts one reader per disk for the extents in list, and returns the reads by extent. Each extent is read
+// once, however many records refer to it. Shared extents that this pass has already verified are omitted.
 func (s *Scrubber) beginReads(
 	ctx context.Context, readers *sync.WaitGroup, list []meta.InodeExtentPair,
 ) map[blockstore.ID]*scrubRead {
@@ -48,7 +48,8 @@ func (s *Scrubber) beginReads(
 	return reads
 }
 
-// readDisk ends all reads of list, even those that it cannot make: a step may wait for them in another order.
+// readDisk performs the reads of one disk in order. It finishes every entry, even those that it skips, because step
+// waits for them in a different order.
 func (s *Scrubber) readDisk(ctx context.Context, disk int, list []*scrubRead) {
 	for _, r := range list {
 		began := s.Now()

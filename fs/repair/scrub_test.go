@@ -125,8 +125,7 @@ func TestScrubFindsAllRottenAndMissingReplicas(t *testing.T) {
 	})
 }
 
-// A normal pass begins every two weeks and reads at least 1 MiB a second. It can be paused, and continues at its
-// position after a restart.
+// A scheduled pass starts every two weeks and reads at least 1 MiB/s. It can be paused, and resumes after a restart.
 func TestScheduledScrubPausesResumesAndRepeats(t *testing.T) {
 	clocktest.RunFor(t, 30*clock.Day, func(t *testing.T) {
 		r := newRig(t, 1)
@@ -170,7 +169,7 @@ func TestScheduledScrubPausesResumesAndRepeats(t *testing.T) {
 	})
 }
 
-// A pass that finds the peer's own maps rotten ends, because it cannot trust them.
+// A pass stops if the peer's own metadata is corrupt, because it cannot trust the maps.
 func TestScrubStopsAtRottenMaps(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 1)
@@ -195,7 +194,7 @@ func (c readCountingStore) Examine(ctx context.Context, id blockstore.ID) (block
 	return c.Mender.Examine(ctx, id)
 }
 
-// An extent that a fragmented map names many times is read once.
+// An extent is read once, however many records of a fragmented file refer to it.
 func TestScrubReadsAFragmentedExtentOnce(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 1)

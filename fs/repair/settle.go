@@ -9,19 +9,19 @@ import (
 	"dfs/net/cluster"
 )
 
-// PeerSyncWatermarks is the latest report of a peer to the leader of this term.
+// PeerSyncWatermarks is a peer's latest progress report to the current leader.
 type PeerSyncWatermarks struct {
 	Peer        cluster.PeerID
 	Session     uint64
 	Acked       uint64     // its kernel has acknowledged all changes up to this index
 	Synced      uint64     // its store has synced the extents of all commits up to this index
-	Deleted     uint64     // its store has deleted everything freed up to this index
-	OpenOrphans []meta.Ino // orphans that its programs have open
+	Deleted     uint64     // its store has deleted all blocks freed up to this index
+	OpenOrphans []meta.Ino // unlinked files that are open on its mount
 	NoMount     bool       // it has no mount, so it never has a file open
 }
 
-// Settle proposes that commits are stable, as far as the peers have synced them, and removes the records of freed
-// blocks that they have deleted. It does not wait for peers in absent.
+// Settle marks commits as durable up to the indexes that the peers have synced, and drops the records of freed blocks
+// that they have deleted. It does not wait for the peers in absent.
 func (rp *Repairer) Settle(ctx context.Context, reports []PeerSyncWatermarks, absent []cluster.PeerID) error {
 	v, err := rp.opts.View()
 	if err != nil {
@@ -34,8 +34,8 @@ func (rp *Repairer) Settle(ctx context.Context, reports []PeerSyncWatermarks, ab
 		op.Marks = append(op.Marks, meta.PeerSyncedIndex{Peer: report.Peer, Index: report.Synced})
 	}
 
-	// An op that settles nothing is still a log entry. After it every peer would have something to sync and to report
-	// again.
+	// Skip an op that would change nothing. Its log entry would give every peer a new index to sync and report, which
+	// would trigger the next such op.
 	var ops []meta.Op
 	if settles, err := v.WouldSettle(op); err != nil {
 		return err
@@ -56,8 +56,8 @@ func (rp *Repairer) Settle(ctx context.Context, reports []PeerSyncWatermarks, ab
 	return rp.proposeAllUntilDone(ctx, ops)
 }
 
-// proposeAllUntilDone calls proposeUntilDone for all ops at once, because a change of a program takes longer while
-// earlier entries are on their way.
+// proposeAllUntilDone runs proposeUntilDone for all ops concurrently. That keeps the log busy for less time, which
+// matters because outstanding entries delay application writes.
 func (rp *Repairer) proposeAllUntilDone(ctx context.Context, ops []meta.Op) error {
 	errs := make([]error, len(ops))
 	var wg sync.WaitGroup
@@ -99,9 +99,10 @@ func (rp *Repairer) EndLocks(ctx context.Context, sessions []uint64) error {
 	return nil
 }
 
-const roundsMax = 64 // repetitions of one op in one pass
+const roundsMax = 64 // maximum repetitions of one op per pass
 
-// proposeUntilDone proposes a bounded op until it has no work left, or up to roundsMax times. The next pass continues.
+// proposeUntilDone repeats an incremental op until it reports no more work, at most roundsMax times. The next pass
+// picks up any remainder.
 func (rp *Repairer) proposeUntilDone(ctx context.Context, op meta.Op) error {
 	for range roundsMax {
 		r, err := rp.opts.Propose(ctx, op)

@@ -14,14 +14,14 @@ import (
 	"dfs/net/cluster"
 )
 
-// shardTargets remembers the peers selected for shards of a stripe, so that two shards that are rebuilt at once go to
-// different peers. The zero value is empty.
+// shardTargets records the receivers chosen for each stripe, so that shards rebuilt concurrently go to different peers.
+// The zero value is ready.
 type shardTargets struct {
 	mu       sync.Mutex
 	byStripe map[blockstore.ID][]cluster.PeerID
 }
 
-// pick selects a peer for a shard of a stripe with fn, which must avoid the peers selected before.
+// pick calls fn to choose a receiver for a shard, and records the choice. fn gets the stripe's earlier receivers.
 func (t *shardTargets) pick(
 	stripe blockstore.ID, fn func(avoid []cluster.PeerID) (cluster.PeerID, error),
 ) (cluster.PeerID, error) {
@@ -37,8 +37,8 @@ func (t *shardTargets) pick(
 	return id, err
 }
 
-// MoveShard rebuilds a whole shard on another peer, because its own can neither read nor heal it. It is safe for
-// concurrent use.
+// MoveShard rebuilds a shard on another peer, for a holder that can neither read nor heal it. It is safe for concurrent
+// use.
 func (rp *Repairer) MoveShard(ctx context.Context, shard extent.Extent) error {
 	plans := []CopyPlan{{UnderReplicated: meta.UnderReplicated{Ino: meta.Striped, Extent: shard}}}
 	v, err := rp.opts.View()
@@ -57,7 +57,7 @@ func (rp *Repairer) MoveShard(ctx context.Context, shard extent.Extent) error {
 	return plans[0].Err
 }
 
-// copyShard rebuilds a shard on a peer without another shard of the stripe.
+// copyShard rebuilds a shard on a peer that holds no other shard of the stripe.
 func (rp *Repairer) copyShard(ctx context.Context, p *CopyPlan, targets *shardTargets) error {
 	e := p.Extent
 	if err := rp.excludeUnhelpfulPeers(p); err != nil {
@@ -84,7 +84,7 @@ func (rp *Repairer) copyShard(ctx context.Context, p *CopyPlan, targets *shardTa
 		return err
 	}
 
-	// Without a session, so that the sweep deletes an uncommitted copy as soon as its stripe is gone.
+	// The owner has no session, so that the sweep deletes an uncommitted copy as soon as its stripe is gone.
 	owner := blockstore.ExtentOwner{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()}
 	if err = rp.opts.Pool.Copy(ctx, e.Span, owner, e.Location, to); rp.mayBeDataLoss(e, err) {
 		err = rp.copyReadableBlocks(ctx, p, to)
@@ -97,7 +97,7 @@ func (rp *Repairer) copyShard(ctx context.Context, p *CopyPlan, targets *shardTa
 	return nil
 }
 
-// commitShard records the new peer of a shard. That frees the old copy.
+// commitShard records the shard's new holder, which frees the old copy.
 func (rp *Repairer) commitShard(ctx context.Context, p *CopyPlan) error {
 	_, err := rp.opts.Propose(ctx, meta.MoveShard{
 		Shard: p.Extent.Span.Extent,

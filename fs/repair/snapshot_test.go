@@ -329,7 +329,7 @@ func TestUnsyncedDataOfASnapshotIsVerified(t *testing.T) {
 	}
 }
 
-// An overwrite leaves an extent that is shared in part. A healed replica of it must outlive the sharing.
+// An overwrite leaves an extent partly shared. Its healed replica must stay intact after the sharing ends.
 func TestHealedReplicasOutliveTheirSharing(t *testing.T) {
 	for _, sharedBy := range []string{"snapshot", "clone"} {
 		s := newSnapshotRig(newRig(t, 2))
@@ -357,7 +357,7 @@ func TestHealedReplicasOutliveTheirSharing(t *testing.T) {
 	}
 }
 
-// A move copies only the shared part of a plain extent, so the live rest must not follow it.
+// Moving an unencrypted extent copies only its shared part, so the live file's other blocks must stay where they are.
 func TestBalanceKeepsLivePartOfExtentSharedWithSnapshot(t *testing.T) {
 	noKeys := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return nil, nil })
 	s := newSnapshotRig(newRigWith(t, 2, noKeys))

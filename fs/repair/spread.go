@@ -8,11 +8,11 @@ import (
 	"dfs/net/fault"
 )
 
-// Spreading. A crowded extent has all its replicas, but they share a machine or a zone although the members offer
-// another. RestoreCopies gives it one more replica in a better place, and DropSurplus later drops the crowded one. A
-// crowded shard moves. No other work may make data more crowded.
+// An extent is crowded if it has enough replicas, but some share a machine or zone although another is available.
+// RestoreCopies adds a replica in a better failure domain, and package rewrite later drops the surplus one. A crowded
+// shard is moved instead. No other job may make data more crowded.
 
-// missingReplicas returns how many replicas p is to get now.
+// missingReplicas returns the number of replicas to add in this round.
 func (p *CopyPlan) missingReplicas() int {
 	if p.Crowded > 0 {
 		return 1
@@ -20,7 +20,8 @@ func (p *CopyPlan) missingReplicas() int {
 	return p.Want - p.Have
 }
 
-// findRelief notes the peers that would not help a crowded extent. It fails if no member would.
+// excludeUnhelpfulPeers fills p.unhelpfulPeers with the members that would not improve the spread of a crowded extent.
+// It fails if no member would.
 func (rp *Repairer) excludeUnhelpfulPeers(p *CopyPlan) error {
 	if p.Crowded == 0 {
 		return nil
@@ -38,7 +39,8 @@ func (rp *Repairer) excludeUnhelpfulPeers(p *CopyPlan) error {
 	return nil
 }
 
-// isSafer reports whether replicas on the given peers are safer than those that p has.
+// isSafer reports whether replicas on the given peers would improve the redundancy of p. A plan for an off-site copy
+// only has to preserve it.
 func (rp *Repairer) isSafer(p *CopyPlan, peers []cluster.PeerID) bool {
 	if !p.offsiteTarget.IsZero() {
 		return !placement.RedundancyCheckerFor(rp.opts.Members()).ReducesSafety(p.Goal, p.Extent.Location.Peers, peers)

@@ -13,33 +13,33 @@ import (
 	"dfs/net/fault"
 )
 
-// StartupVerifier runs once after a start. It finds extents that a power cut has removed from the peer's own store,
-// because they were not synced yet. Until it is done, the peer must not report that it has synced anything. Otherwise
-// those commits would count as safe, and the extents that they replaced would be freed.
+// StartupVerifier runs once at startup to find unsynced extents that the local store lost in a power cut. The peer must
+// not report sync progress until it is done. Otherwise those commits would count as durable, and the extents that they
+// replaced would be freed.
 type StartupVerifier struct {
 	Self      cluster.PeerID
 	View      func() (*meta.StateView, error)
 	Store     IndexedStore
 	Propose   func(context.Context, meta.Op) (meta.Result, error)
-	OnDamaged func(meta.InodeExtentPair) // called for extents that are missing here and have no other replica; may be nil
+	OnDamaged func(meta.InodeExtentPair) // called for a missing extent with no other replica; may be nil
 
-	// Elsewhere is set if the unsynced extents can still be read here, but may not be on disk. It reports whether
-	// another peer has an extent now. If none has, this peer stays in the extent's location, so that the last readable
-	// copy is not given up. nil means that the bytes are gone from this store.
+	// ExistsElsewhere reports whether another peer currently has the extent. Set it if unsynced extents are still
+	// readable here but may not be on disk: this peer then stays a holder of any extent that no other peer has. Leave
+	// it nil if the local data is gone.
 	ExistsElsewhere func(context.Context, extent.Extent) bool
 }
 
-// IndexedStore is implemented by stores that know their content without reading it.
+// IndexedStore is a store that can list an extent's blocks without reading them.
 type IndexedStore interface {
 	// Live returns the blocks of an extent that a Get should find.
 	Live(ctx context.Context, id blockstore.ID) (blockset.Set, error)
 }
 
-const filesPerView = 256 // files per view
+const filesPerView = 256 // files checked per view
 
-// Run removes this peer from the locations of extents that it has lost, so that they count as having too few copies.
-// damaged is the number of lost extents without another replica; reads of their files will fail. With Elsewhere,
-// damaged counts the extents that no other peer is known to have.
+// Run removes this peer as a holder of the extents that it has lost, so that repair replicates them again. damaged
+// counts the lost extents that have no other replica, and can no longer be read. If ExistsElsewhere is set, it also
+// counts those that no other peer confirms.
 func (s *StartupVerifier) Run(ctx context.Context) (lost, damaged int, err error) {
 	for after := meta.Ino(0); ; {
 		missing, lastIno, err := s.findMissing(ctx, after)
@@ -81,8 +81,8 @@ func (s *StartupVerifier) Run(ctx context.Context) (lost, damaged int, err error
 	}
 }
 
-// findMissing returns the extents that this peer should hold and does not, and the last file it has checked. It checks
-// files that have unsynced commits, or whose commits became stable without this peer.
+// findMissing checks the next page of files, and returns their lost pieces and the last inode checked. It covers files
+// with unsynced commits, and files whose commits were marked durable while this peer was offline.
 func (s *StartupVerifier) findMissing(
 	ctx context.Context, after meta.Ino,
 ) (missing []meta.InodeExtentPair, lastIno meta.Ino, err error) {
@@ -101,7 +101,7 @@ func (s *StartupVerifier) findMissing(
 		return nil, after, err
 	}
 
-	// Each list is complete only up to its own last file, so the merged one is cut to the same length.
+	// Each list is complete only up to its own last inode, so cut the merged list to one page.
 	inos = append(inos, missed...)
 	slices.Sort(inos)
 	inos = slices.Compact(inos)
@@ -140,8 +140,8 @@ func (s *StartupVerifier) findMissing(
 	return missing, lastIno, nil
 }
 
-// hasLost reports whether the store of self should have a replica of e, and does not. A rotten block counts as present:
-// the scrub or a reader will have it healed, and the rest of the replica may be the only one.
+// hasLost reports whether self is a holder of e but its store lacks some of the blocks. Corrupt blocks count as
+// present: they are healed later, and the replica may hold the only copy of its other blocks.
 func hasLost(
 	ctx context.Context, v *meta.StateView, s IndexedStore, self cluster.PeerID, e extent.Extent,
 ) (bool, error) {
@@ -152,12 +152,12 @@ func hasLost(
 	if err != nil || len(blocksOf(e).Minus(live)) == 0 {
 		return false, err
 	}
-	logged, err := v.AwaitsPeer(e.Span.Extent, self) // the state has the bytes
+	logged, err := v.AwaitsPeer(e.Span.Extent, self) // a logged extent's data is still in the state
 	return !logged, err
 }
 
-// withdrawHolder removes a peer from the locations of ascending pieces of one file. fault.Conflict means that the map
-// has changed meanwhile, and may still name the peer for parts of them.
+// withdrawHolder removes a peer as a holder of pieces, which must be from one file and in ascending order.
+// fault.Conflict means that the map has changed, and may still list the peer for parts of them.
 func withdrawHolder(
 	ctx context.Context, propose func(context.Context, meta.Op) (meta.Result, error), self cluster.PeerID,
 	pieces ...meta.InodeExtentPair,

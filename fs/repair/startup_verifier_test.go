@@ -35,8 +35,7 @@ func (r *repairRig) runStartupVerifier(i int) (lost, damaged int) {
 	return lost, damaged
 }
 
-// A peer that lost power before it had synced removes itself from the layouts of lost extents, and repair copies them
-// again.
+// A peer that lost unsynced extents in a power cut removes itself as their holder, and repair copies them again.
 func TestVerifyReportsExtentsLostInAPowerCut(t *testing.T) {
 	r := newRig(t, 2)
 	synced, lost := r.createFile("synced", placement.Layout{}), r.createFile("lost", placement.Layout{})
@@ -78,7 +77,7 @@ func TestVerifyReportsExtentsLostInAPowerCut(t *testing.T) {
 	r.requireContent(synced, first)
 }
 
-// One rotten block is no reason to give up the rest of a replica, which may be the only one left.
+// One corrupt block must not cause the whole replica to be dropped, because it may be the last one.
 func TestVerifyKeepsReplicaWithRottenBlock(t *testing.T) {
 	r := newRig(t, 2)
 	ino := r.createFile("f", twoCopies)
@@ -92,8 +91,8 @@ func TestVerifyKeepsReplicaWithRottenBlock(t *testing.T) {
 	}
 }
 
-// A peer whose disk accepts no more bytes leaves a layout only if another reachable peer has the extent, because its
-// unsynced bytes can still be read.
+// A peer with a read-only disk can still serve its unsynced data, so it withdraws only replicas that a reachable peer
+// also has.
 func TestVerifyKeepsTheOnlyReadableReplica(t *testing.T) {
 	r := newRig(t, 2)
 	ino := r.createFile("f", twoCopies)
@@ -117,8 +116,8 @@ func TestVerifyKeepsTheOnlyReadableReplica(t *testing.T) {
 	}
 }
 
-// Another mount may overwrite a part of a lost extent just before the peer leaves the layout. The map then still names
-// the peer for the rest.
+// Another mount can overwrite part of a lost extent just before the peer withdraws it. The map then still lists the
+// peer for the remainder.
 func TestVerifyWithdrawsLostReplicaDespiteConcurrentWrite(t *testing.T) {
 	r := newRig(t, 2)
 	ino := r.createFile("f", twoCopies)

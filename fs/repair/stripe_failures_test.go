@@ -76,8 +76,8 @@ func TestShrinkingBelowStripeWidthKeepsRedundancy(t *testing.T) {
 	r.checkStoresMatchMaps(inos...)
 }
 
-// Disks fill while the shards of a lost peer are rebuilt. Those that found room count, the others are rebuilt later,
-// and nothing is left behind.
+// Disks fill up while the shards of a lost peer are rebuilt. Shards that fit are committed, the rest are rebuilt later,
+// and nothing leaks.
 func TestShardRepairResumesAfterDisksWereFull(t *testing.T) {
 	r, inos, want := newStripedRig(t, 8)
 	holders := r.extents(inos[0])[0].Location.Peers
@@ -244,7 +244,7 @@ func TestReplacingStripesLeavesTenthOfCapacityFree(t *testing.T) {
 	r.requireContent(ino, testBlocks(120, 1))
 }
 
-// A shard was rebuilt and never committed. It is swept once its stripe is gone, although the leader lives on.
+// A rebuilt but uncommitted shard is swept once its stripe is gone, even though the leader's session is still live.
 func TestUncommittedShardIsSweptOnceItsStripeIsGone(t *testing.T) {
 	r, inos, _ := newStripedRig(t, 7)
 	e := r.extents(inos[0])[0]

@@ -16,41 +16,41 @@ import (
 	"dfs/net/fault"
 )
 
-// SweepableStore is the part of a peer's own store that an OrphanSweeper uses.
+// SweepableStore is the part of the local store that an OrphanSweeper uses.
 type SweepableStore interface {
 	blockstore.Store
 	blockstore.Lister
 	blockstore.ExtentOwnerLookup
 }
 
-// OrphanSweeper deletes orphaned extents from a peer's own store. Their writer died after writing them and before the
-// commit.
+// OrphanSweeper deletes orphaned extents from the local store: extents whose writer died before committing them.
 //
-// An extent is orphaned when the session that wrote it has ended and a later state names it nowhere. It can never be
-// named again, because ops of ended sessions are refused, and all other ops only name extents that a map names already.
-// A further replica that was copied here and never committed is deleted when the extent itself is gone.
+// An extent is orphaned if the session that wrote it has ended and a later state does not refer to it. It can never be
+// referenced again, because the log rejects ops from ended sessions, and other ops use only extents that are already
+// referenced. An uncommitted extra replica is deleted once the extent itself is unreferenced.
 //
-// A session that is missing in the state may also be about to begin: a peer that was cut off writes in its new session
-// before the others know it. So a session counts as ended only if it was also missing in the previous pass.
+// A session that is missing from the state may not have been registered yet: a partitioned peer writes in its new
+// session before the others learn of it. A session therefore counts as ended only if it is missing in two consecutive
+// passes.
 //
-// The session is in the extent's header, which costs a seek. So a pass first compares the store's index with the maps,
-// and reads only the headers of extents that it has not found there.
+// Finding an extent's session costs a seek to its header. A pass first matches the store's index against the maps, and
+// reads headers only for the extents that it did not find there.
 type OrphanSweeper struct {
 	Store SweepableStore
 
-	// Latest returns the living sessions and then a view. Neither is older than the call.
+	// LatestView returns the live sessions and a view taken after them. Both are at least as new as the call.
 	LatestView func(ctx context.Context) (sessions []uint64, v *meta.StateView, err error)
-	// Released returns when an index and all earlier ones are released, so that nobody reads an older state any more.
+	// AwaitRelease blocks until the log is released up to index, so that no mount still reads an older state.
 	AwaitRelease func(ctx context.Context, index uint64) error
-	// Rest is called between steps with the time that the last one has worked. It returns an error to end the sweep.
+	// Throttle is called between steps with the duration of the last one. If it returns an error, the pass stops.
 	Throttle func(ctx context.Context, worked time.Duration) error
 
-	State SweepState // only Pass changes it; Rest may read it
+	State SweepState // only Pass changes it; Throttle may read it
 }
 
 // SweepState is the progress of an OrphanSweeper. Another OrphanSweeper can continue from it.
 type SweepState struct {
-	Ended         time.Time       `json:"ended"`   // of the previous pass
+	Ended         time.Time       `json:"ended"`   // end of the previous pass
 	MissingBefore map[uint64]bool `json:"over"`    // sessions that were missing in the previous pass
 	Missing       map[uint64]bool `json:"missing"` // sessions that are missing in this pass
 	After         blockstore.ID   `json:"after"`   // the last extent that this pass has checked; zero between passes
@@ -60,20 +60,20 @@ const sweepStep = 1024 // extents per view
 
 var sweepBatch = caps.New("extents in a walk of the sweep", 1<<20, 16) // each takes 17 bytes of memory
 
-// storedExtent is an extent of the store. isMapped says that a walk has seen it in a map.
+// storedExtent is an extent in the local store. isMapped is set once a map is found to refer to it.
 type storedExtent struct {
 	id       blockstore.ID
 	isMapped bool
 }
 
-// Pass checks every extent of the store once, and returns the number of deleted orphans.
-// If ctx ends or the error is fault.Busy, the next call continues the pass.
+// Pass checks every extent in the store once, and returns the number of orphans deleted. If ctx is cancelled or the
+// error is fault.Busy, the next call resumes the pass.
 func (s *OrphanSweeper) Pass(ctx context.Context) (swept int, err error) {
 	if s.State.Missing == nil {
 		s.State.Missing = map[uint64]bool{}
 	}
 
-	// A pass that was interrupted keeps its position. Any other end begins a new one.
+	// An interrupted pass keeps its position. In all other cases the next call starts over.
 	defer func() {
 		if ctx.Err() == nil && !errors.Is(err, fault.Busy) {
 			s.State = SweepState{Ended: time.Now().UTC(), MissingBefore: s.State.Missing}
@@ -101,14 +101,14 @@ func (s *OrphanSweeper) Pass(ctx context.Context) (swept int, err error) {
 			}
 		}
 
-		if !sweepBatch.Full(len(batch)) { // later extents are not worth another walk
+		if !sweepBatch.Full(len(batch)) { // extents stored since are not worth another scan
 			return swept, nil
 		}
 	}
 }
 
-// markMapped walks over all maps, and marks their extents in the sorted batch. The maps change meanwhile, so a missing
-// mark proves nothing.
+// markMapped scans all maps, and sets isMapped in the sorted batch. Maps change during the scan, so an unmarked extent
+// is only a candidate.
 func (s *OrphanSweeper) markMapped(ctx context.Context, batch []storedExtent) error {
 	compare := func(replica storedExtent, id blockstore.ID) int { return bytes.Compare(replica.id[:], id[:]) }
 	for pos := (meta.ExtentScanCursor{}); ; {
@@ -134,7 +134,7 @@ func (s *OrphanSweeper) markMapped(ctx context.Context, batch []storedExtent) er
 	}
 }
 
-// sweepPart deletes the orphans in a part of a batch, and rests.
+// sweepPart deletes the orphans in one part of a batch, and then calls Throttle.
 func (s *OrphanSweeper) sweepPart(ctx context.Context, part []storedExtent) (swept int, err error) {
 	began := time.Now()
 	list, err := s.readOwners(ctx, part)
@@ -149,7 +149,7 @@ func (s *OrphanSweeper) sweepPart(ctx context.Context, part []storedExtent) (swe
 	return swept, s.Throttle(ctx, workTime)
 }
 
-// readOwners returns the extents that were not seen in a map, with their owners.
+// readOwners reads the headers of the unmarked extents, and returns those extents with their owners.
 func (s *OrphanSweeper) readOwners(ctx context.Context, part []storedExtent) (list []pool.OrphanReplica, err error) {
 	for _, stored := range part {
 		if stored.isMapped {
@@ -168,7 +168,7 @@ func (s *OrphanSweeper) readOwners(ctx context.Context, part []storedExtent) (li
 	return list, nil
 }
 
-// deleteOrphans deletes the orphans of list, which was read from the store before.
+// deleteOrphans deletes the extents in list that are orphaned in the newest state.
 func (s *OrphanSweeper) deleteOrphans(ctx context.Context, list []pool.OrphanReplica) (int, error) {
 	sessions, v, err := s.LatestView(ctx)
 	if err != nil {
@@ -198,7 +198,7 @@ func (s *OrphanSweeper) orphansOf(v *meta.StateView, sessions []uint64, list []p
 			continue
 		}
 
-		// The session may be about to begin, so it counts as ended only in the next pass.
+		// The session may not be registered yet, so it counts as ended only in the next pass.
 		s.State.Missing[replica.Note.Session] = true
 		if s.State.MissingBefore[replica.Note.Session] {
 			ofEndedSessions = append(ofEndedSessions, replica)
@@ -210,7 +210,7 @@ func (s *OrphanSweeper) orphansOf(v *meta.StateView, sessions []uint64, list []p
 		return nil, err
 	}
 
-	copyIsReferenced := map[blockstore.ID]bool{} // true if a map names it
+	copyIsReferenced := map[blockstore.ID]bool{} // true if any map refers to the extent
 	for i, replica := range ofEndedSessions {
 		if !isReferenced[i] && replica.Note.Session == 0 {
 			copyIsReferenced[replica.Span.Extent] = false
@@ -228,8 +228,8 @@ func (s *OrphanSweeper) orphansOf(v *meta.StateView, sessions []uint64, list []p
 	return orphans, nil
 }
 
-// findInAllMaps searches the whole drive for replicas that were copied or healed. Their notes may name a file that
-// shared only a part of the extent, and is gone. Few such replicas ever look like orphans.
+// findInAllMaps scans all maps, and sets found[id] for each key that is referenced. Copied and healed replicas need
+// this, because their header may name a deleted file that shared only part of the extent. Such candidates are rare.
 func findInAllMaps(v *meta.StateView, found map[blockstore.ID]bool) error {
 	shared, err := v.EverShared()
 	var pos meta.ExtentScanCursor
@@ -245,8 +245,8 @@ func findInAllMaps(v *meta.StateView, found map[blockstore.ID]bool) error {
 	return err
 }
 
-// AreReferenced reports for each extent whether v names it, in the file that it was written for or in another. It also
-// counts an extent that unsynced commits have replaced, because MarkCommitsDurable will free it.
+// AreReferenced reports for each extent whether v refers to it, from its original file or any other. An extent that an
+// unsynced commit has replaced counts as referenced, because MarkCommitsDurable will free it.
 func AreReferenced(v *meta.StateView, list []pool.OrphanReplica) ([]bool, error) {
 	isReferenced := make([]bool, len(list))
 	replaced := map[uint64]map[blockstore.ID]bool{} // by file, extents that unsynced commits have replaced
@@ -291,8 +291,8 @@ func AreReferenced(v *meta.StateView, list []pool.OrphanReplica) ([]bool, error)
 	return isReferenced, nil
 }
 
-// isNamedAtOffset reports whether x is shared, or named at the offset that it was written for, as it almost always is.
-// This check is fast.
+// isReferencedAtOffset is the fast path of AreReferenced. It reports whether the extent is shared, or is still at the
+// file offset for which it was written, as it almost always is.
 func isReferencedAtOffset(v *meta.StateView, replica pool.OrphanReplica) (bool, error) {
 	if shared, err := v.Shared(replica.Span.Extent); err != nil || len(shared) > 0 {
 		return true, err // other files share it
@@ -301,7 +301,7 @@ func isReferencedAtOffset(v *meta.StateView, replica pool.OrphanReplica) (bool, 
 		return true, err
 	}
 
-	// The map hides the records beyond a truncation, but a snapshot may still see them. Trim frees or shares them.
+	// A pending truncation hides records that a snapshot may still need. Trimming will free or share them.
 	if pending, err := v.TrimPending(meta.Ino(replica.Note.Ino)-1, 1); err != nil ||
 		slices.Contains(pending, meta.Ino(replica.Note.Ino)) {
 		return true, err
@@ -316,7 +316,7 @@ func isReferencedAtOffset(v *meta.StateView, replica pool.OrphanReplica) (bool, 
 
 const mapStep = 4096 // records of a file's map per read
 
-// findInMap searches a file's map once for the given extents.
+// findInMap scans one file's map, and sets found[id] for each key that the map refers to.
 func findInMap(v *meta.StateView, ino meta.Ino, found map[blockstore.ID]bool) error {
 	for off := int64(0); ; {
 		m, err := v.ExtentsFrom(ino, off, mapStep)

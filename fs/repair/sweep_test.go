@@ -109,7 +109,7 @@ func TestExtentsOfADeadWriterAreSwept(t *testing.T) {
 	r.requireContent(ino, data)
 }
 
-// A peer that was cut off writes in its next session before the others know that session.
+// A partitioned peer writes in its next session before the other peers learn of that session.
 func TestSweepSparesNewSessions(t *testing.T) {
 	r := newRig(t, 1)
 	ino := r.createFile("f", placement.Layout{Copies: 1})
@@ -155,7 +155,7 @@ func TestSweepDeletesOrphansOfABusyFile(t *testing.T) {
 	r.requireContent(ino, testBlocks(2, 2))
 }
 
-// An extent may be anywhere in its file: the offset in its note is only a hint.
+// An extent can be anywhere in its file: the offset in its header is only a hint.
 func TestSweepSearchesTheWholeFile(t *testing.T) {
 	r := newRig(t, 1)
 	ino := r.createFile("f", placement.Layout{Copies: 1})
@@ -213,7 +213,7 @@ func TestSweepWorksInSteps(t *testing.T) {
 	}
 }
 
-// A pass that takes longer than a daemon runs goes on after each start.
+// A pass that outlasts the daemon resumes after each restart.
 func TestSweepContinuesAfterARestart(t *testing.T) {
 	r := newRig(t, 1)
 	layout := placement.Layout{Copies: 1, UnitBlocks: 1}

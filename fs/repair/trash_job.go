@@ -10,7 +10,7 @@ import (
 	"dfs/fs/meta"
 )
 
-// trashJob turns entries of the trash into orphans when their time has come, and marks those that are still open.
+// trashJob purges expired trash entries, which turns them into orphans, and marks the entries that are still open.
 func (j *Jobs) trashJob() job.Job {
 	began := time.Now()
 	purger := &trash.Purger{
@@ -45,7 +45,7 @@ func (j *Jobs) trashJob() job.Job {
 		Begin:   purger.Begin,
 		Failure: "the trash is not cleared",
 		Step: func(ctx context.Context) (job.StepResult, error) {
-			markErr := marker.Step(ctx) // first, because the purger may drop the entry that names a file
+			markErr := marker.Step(ctx) // first, because the purger may drop an open file's entry
 			_, err := purger.Step(ctx)
 			return job.More, cmp.Or(err, markErr)
 		},
@@ -66,9 +66,9 @@ func (j *Jobs) openFilesByPeer() (trash.OpenFileReports, error) {
 	return byPeer, err
 }
 
-// openFiles returns the files without a name that mounts have reported as open.
+// openFiles returns the unlinked files that mounts have reported as open.
 func (j *Jobs) openFiles() map[meta.Ino]bool {
-	sessions, _ := j.hooks.Sessions() // after an error all files count as closed, so less of the trash goes
+	sessions, _ := j.hooks.Sessions() // on error all files count as closed, so less trash is purged
 	var ids []uint64
 	for _, s := range sessions {
 		ids = append(ids, s.ID)

@@ -28,7 +28,7 @@ func (r *repairRig) emptyTrash() {
 	}
 }
 
-// A mount that goes away does not keep the files that it had already reported as closed.
+// An offline mount does not block the deletion of files that it has already reported as closed.
 func TestAbsentMountDoesNotKeepOldTrash(t *testing.T) {
 	r := newRig(t, 2)
 	r.startTrash()
