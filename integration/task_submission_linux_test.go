@@ -40,7 +40,7 @@ func TestCommandFileExampleOfHelpReportsFailures(t *testing.T) {
 	_, ann, _ := startTaskGroup(t)
 
 	ann.run(`cd ann; echo 'false &>log' >commands.txt
-		eval "$(dfsctl run --help | grep ':::: commands.txt')"`, 1, "1 failed")
+		eval "$(dfsctl help run-each | grep ':::: commands.txt')"`, 1, "1 failed")
 }
 
 func TestDetachedRunWarnsIfTaskFitsNoMember(t *testing.T) {

@@ -15,14 +15,16 @@ import (
 func (x *app) activityCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "activity",
-		Short: "traffic, operations and space in the last hour or day",
-		Long: `activity lists how much programs on this peer have read and written, how much it has exchanged with other
-peers, how many operations its mount has answered, and the space of the drive. The daemon remembers that while it runs,
-in steps of 30 seconds for the last hour and of 5 minutes for the last day. The dashboard draws the same figures.`,
+		Short: "show recent traffic, operations and space",
+		Long: `Show this peer's recent activity: data read and written by programs, traffic with other peers, file
+system operations, and the drive's space.
+
+While it runs, the daemon keeps these figures at 30-second intervals for the last hour, and at 5-minute intervals for
+the last day. The dashboard plots them too.`,
 		Args: cobra.NoArgs,
 	}
 
-	day := c.Flags().Bool("day", false, "the last day instead of the last hour")
+	day := c.Flags().Bool("day", false, "show the last day instead of the last hour")
 	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		doc, err := client.Activity(c.Context(), *day)
 		if err != nil {

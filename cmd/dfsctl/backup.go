@@ -24,9 +24,11 @@ import (
 func (x *app) backupCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "backup",
-		Short: "copy a directory to another disk or to S3, with restic",
-		Long: `A backup copies a snapshot of a directory to a repository of restic, which must be installed. The files
-can also be restored with only restic and the password: restic -r REPOSITORY restore latest --target DIR`,
+		Short: "back up to another disk or S3, with restic",
+		Long: `Back up a snapshot of a directory to a restic repository. restic must be installed.
+
+You can restore without dfs, using only restic and the password:
+  restic -r REPOSITORY restore latest --target DIR`,
 	}, x.backupRunCmd(), x.backupRestoreCmd(), x.backupListCmd(), x.backupRemoveCmd())
 }
 
@@ -34,7 +36,7 @@ func (x *app) backupListCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list",
 		Args:  cobra.NoArgs,
-		Short: "the backups of all peers; exit code 6 if one has failed or is overdue",
+		Short: "list all peers' backups; exit code 6 if one failed or is overdue",
 	}
 	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		doc, err := client.Backups(c.Context())
@@ -149,10 +151,11 @@ func printBackupStatus(ctx context.Context, w io.Writer, client *admin.Client, s
 func (x *app) backupRemoveCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove ID|DIR",
-		Short: "end a backup and its schedule; the repository stays",
-		Long: `remove ends the schedule and a run in progress. It deletes the stored password, the backup's snapshot in
-the drive, and its line in the status. It does not touch the repository. It works on every admin, also if the peer that
-made the backup is gone.`,
+		Short: "remove a backup and its schedule, keeping the repository",
+		Long: `Remove a backup's schedule, stored password, snapshot on the drive and status entry, and stop any
+run in progress. The repository is not touched.
+
+This works on any admin peer, even if the peer that made the backup is gone.`,
 		Args: cobra.ExactArgs(1),
 	}
 

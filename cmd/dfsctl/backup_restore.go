@@ -24,24 +24,28 @@ import (
 func (x *app) backupRestoreCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore DIR",
-		Short: "put a backup and its settings into a new or empty directory",
-		Long: `restore brings back the files, the layouts, trash times, quotas and schedules of snapshots, and the mode
-and owner of the top directory. DIR may be the mount point of a new cluster. It keeps a layout, trash time, quota or
-schedule that you have given it. The repository is only read. Password and keys are given as for "backup run".
+		Short: "restore a backup and its settings into a new or empty directory",
+		Long: `Restore a backup into a new or empty directory, which may be the mount point of a new cluster. The
+repository is only read.
 
-If the newest run has lost half of its files, a run is dated in the future, or the repository has several backups, it
-lists the runs and asks. Without a terminal it then needs --snapshot.`,
+Besides the files, this restores layouts, trash retention, quotas, snapshot schedules, and the top directory's mode
+and owner. A layout, retention, quota or schedule that you have set on DIR is kept. Pass the password and keys as for
+"backup run".
+
+If the newest run has lost half of its files, a run is dated in the future, or the repository holds several backups,
+restore lists the runs and asks. Without a terminal, it then needs --snapshot.`,
 		Example: "  dfsctl backup restore ~/dfs --from /mnt/usb/dfs",
 		Args:    cobra.ExactArgs(1),
 	}
 
 	repository := peerconf.PathFlag(c.Flags(), "from", "", "the repository")
-	id := c.Flags().String("snapshot", "", "an id from restic snapshots (default: the newest complete one)")
+	id := c.Flags().String("snapshot", "", "ID from \"restic snapshots\" (default: the newest complete one)")
 	passwordFile := peerconf.PathFlag(c.Flags(), "password-file", "", "a file with the password of the repository")
-	confirm := c.Flags().Bool("confirm", false, "show who would get each top folder, and ask first")
-	replace := c.Flags().Bool("replace-empty", false, "if DIR has only empty folders, remove them and their settings")
+	confirm := c.Flags().Bool("confirm", false, "show who would own each top-level directory, and ask first")
+	replace := c.Flags().Bool("replace-empty", false,
+		"if DIR holds only empty directories, remove them and their settings")
 	missingFrom := peerconf.PathFlag(c.Flags(), "missing-from", "",
-		"only the files that this directory lacks, has in another version, or cannot read")
+		"restore only files that are missing, different or unreadable in this directory")
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		progress := newProgressLine(c.ErrOrStderr())

@@ -25,34 +25,36 @@ import (
 func (x *app) backupRunCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run DIR",
-		Short: "back up a directory now, and with --every from now on",
-		Long: `run takes a snapshot of DIR and copies it to the repository. The first run creates the repository. Later
-runs read only new and changed files. With --every, this peer stores the password and the keys, and repeats the backup
-by itself, also after restarts. With --keep, it then removes the schedule's older runs from the repository. Runs that
-you start by hand stay, unless they begin the schedule or have --resume-retention.
+		Short: "back up a directory now, or regularly with --every",
+		Long: `Take a snapshot of DIR and copy it to the repository. The first run creates the repository, and
+later runs read only new and changed files.
 
-After the loss of a machine, the first run to its repository offers to restore the files that only the backup has.
-Without a terminal or --restore-missing, it prints the command for that.
+With --every, this peer stores the password and keys and repeats the backup, even after restarts. --keep then removes
+older scheduled runs from the repository. Manual runs are kept, unless they start the schedule or use
+--resume-retention.
 
-The password comes from --password-file, from restic's variables such as RESTIC_PASSWORD, from the backup's schedule, or
-from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`,
+After a machine is lost, the first run to its repository offers to restore the files that exist only in the backup.
+Without a terminal or --restore-missing, it prints the command to do so.
+
+The password comes from --password-file, restic's variables such as RESTIC_PASSWORD, the backup's schedule, or the
+terminal. S3 keys come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`,
 		Example: `  dfsctl backup run ~/dfs --to /mnt/usb/dfs
   dfsctl backup run ~/dfs/photos --to s3:https://s3.example.com/bucket --every 24h --at 03:00 --keep 30`,
 		Args: cobra.ExactArgs(1),
 	}
 
 	repository := peerconf.PathFlag(c.Flags(), "to", "",
-		"the repository: a directory, s3:https://HOST/BUCKET, or another of restic")
-	interval := c.Flags().String("every", "", "repeat it at this interval, such as 24h or 7d; off ends that")
-	timeOfDay := c.Flags().String("at", "", "repeat it at this time of day, such as 03:00 or 3am; off: at any time")
+		"repository: a directory, s3:https://HOST/BUCKET, or another restic backend")
+	interval := c.Flags().String("every", "", "repeat at this interval, such as 24h or 7d; off ends the schedule")
+	timeOfDay := c.Flags().String("at", "", "repeat at this time of day, such as 03:00 or 3am; off: any time")
 	human.Duration.OrOff("off").ApplyTo(c.Flags(), "every")
 	human.TimeOfDay.OrOff("off").ApplyTo(c.Flags(), "at")
-	keep := c.Flags().String("keep", "", "keep this number of the schedule's runs, and remove older ones; or forever")
+	keep := c.Flags().String("keep", "", "number of scheduled runs to keep, or forever")
 	resume := c.Flags().Bool("resume-retention", false, "confirm that no file is missing, so that --keep applies again")
 	passwordFile := peerconf.PathFlag(c.Flags(), "password-file", "", "a file with the password of the repository")
-	create := c.Flags().Bool("create", false, "create a missing repository, also if its disk seems to be absent")
+	create := c.Flags().Bool("create", false, "create a missing repository, even if its disk seems absent")
 	exclude := c.Flags().StringArray("exclude", nil,
-		"from now on leave out a name such as '*.iso', or a path in DIR such as /films; repeatable; '': nothing")
+		"from now on, skip a name such as '*.iso' or a path in DIR such as /films; repeatable; '': nothing")
 	restore := c.Flags().Bool("restore-missing", false, "after a loss, first restore files that only the backup has")
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {

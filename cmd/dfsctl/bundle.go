@@ -40,11 +40,13 @@ var bundleCommands = [][]string{
 func (x *app) bundleCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "bundle [FILE]",
-		Short: "write an archive with the state of dfs, to send to somebody who helps you",
-		Long: `bundle writes a .tar.gz with the status, events, repairs, metrics, the result of "dfsd doctor", and a
-list of what the daemon is doing. The archive contains the names and addresses of the machines and the path of the data
-directory. It contains no secrets, no contents of files, and no names of files, keys, queues or programs. Look into it
-before you send it. If the daemon does not answer, the archive has the versions and the result of "dfsd doctor".`,
+		Short: "write a diagnostic archive for support",
+		Long: `Write a .tar.gz with the status, events, repairs, metrics, the output of "dfsd doctor", and a list
+of what the daemon is doing.
+
+Review the archive before you send it. It contains machine names, addresses and the data directory's path, but no
+secrets, file contents, or names of files, keys, queues or programs. If the daemon does not answer, it holds only the
+versions and the output of "dfsd doctor".`,
 		Args: cobra.MaximumNArgs(1),
 	}
 

@@ -33,14 +33,15 @@ const defaultDashboardAddr = "127.0.0.1:7421"
 func (x *app) dashboardCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "dashboard",
-		Short: "show the cluster in a browser: peers, files, tasks, shared objects",
-		Long: `dashboard prints a link that opens once, within ten minutes, and serves the page until Ctrl-C. Press
-Enter for another link. The page can do what you can do on the command line, with your rights,
-and shows the command for each action.
+		Short: "show the cluster in a browser",
+		Long: `Serve the dashboard until Ctrl-C, and print a single-use link that is valid for ten minutes. Press
+Enter for another link.
 
-With --listen other machines can open it, too. They need the link and the password that is printed,
-and the connection is encrypted; the browser asks whether to trust the certificate, whose
-fingerprint is printed.`,
+The dashboard acts with your permissions, can do what you can do on the command line, and shows the command for each
+action.
+
+With --listen, other machines can connect, using the link and the printed password. The connection is encrypted: when
+the browser asks whether to trust the certificate, compare it with the printed fingerprint.`,
 		Args: cobra.NoArgs,
 	}
 
@@ -88,12 +89,12 @@ fingerprint is printed.`,
 func (x *app) labCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "lab",
-		Short: "the simulators of dfsctl sim in a browser; needs no cluster",
-		Long: `lab serves a page with the textbook simulators: schedulers, allocators, paging, the banker's
-algorithm, deadlock and communication. A slider goes through the steps, and the problem's table can be
-edited. It needs no cluster, and shows nothing of one. Ctrl-C ends it.
+		Short: "run the simulators in a browser",
+		Long: `Serve a web page with the textbook simulators until Ctrl-C: schedulers, allocators, paging, the
+banker's algorithm, deadlock and communication. It neither needs nor shows a cluster.
 
-A link to a problem or a quiz works on every machine on which lab runs.`,
+You can edit each problem's table and step through it with a slider. Links to problems and quizzes work on any machine
+that runs lab.`,
 		Args: cobra.NoArgs,
 	}
 

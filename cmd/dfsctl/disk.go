@@ -27,12 +27,12 @@ const (
 )
 
 func (x *app) diskCmd() *cobra.Command {
-	return cli.Group(&cobra.Command{Use: "disk", Short: "list, add and remove the disks of a peer"},
+	return cli.Group(&cobra.Command{Use: "disk", Short: "list, add and remove a peer's disks"},
 		x.diskListCmd(), x.diskAddCmd(), x.diskRemoveCmd())
 }
 
 func (x *app) diskListCmd() *cobra.Command {
-	c := &cobra.Command{Use: "list", Short: "the disks of all peers", Args: cobra.NoArgs}
+	c := &cobra.Command{Use: "list", Short: "list the disks of all peers", Args: cobra.NoArgs}
 	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		doc, err := client.Disks(c.Context(), false)
 		if err != nil {
@@ -123,11 +123,12 @@ func printOwnDisks(w io.Writer, disks []admin.Disk, now time.Time) {
 func (x *app) diskAddCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add DIR[:SIZE]",
-		Short: "store data on a further disk of this machine",
-		Long: `add lets this peer store data in DIR, a directory on a mounted disk, now and after later starts. It takes
-at most SIZE, or else 90 % of what is free. The data lies in DIR/dfs-blocks, and other files in DIR are left alone.
+		Short: "store data on an additional disk of this machine",
+		Long: `Let this peer store data in DIR, a directory on a mounted disk. It uses at most SIZE, by default 90%
+of the free space.
 
-For a disk that the peer has already, add sets the size, ends a removal, or tells where the disk is mounted now.`,
+The peer remembers the disk across restarts. Its data goes into DIR/dfs-blocks, and other files in DIR are left alone.
+For a disk that is already in use, add changes the size, cancels a removal, or records a new mount point.`,
 		Example: "  dfsctl disk add /mnt/disk-b\n  dfsctl disk add /mnt/disk-c:2T",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -156,19 +157,20 @@ func (x *app) diskRemoveCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove DIR|ID",
 		Short: "move the data off a disk of this machine, and stop using it",
-		Long: `remove moves the data of a disk to the other disks of this peer, and refuses if they lack the room. It
-prints the progress, and returns when the disk can be unmounted. The peer goes on by itself after Ctrl-C or a restart;
-"disk add" ends the removal.
+		Long: `Move a disk's data to this peer's other disks, and return when the disk can be unmounted. remove
+refuses if they lack the space.
 
-A disk that is missing or has failed is given up once the other peers have verified their copies of its data.
-remove refuses that if some data has no other good copy. Nothing on such a disk is deleted.`,
+The removal shows its progress, and continues after Ctrl-C or a restart; "disk add" cancels it.
+
+A missing or failed disk is dropped once the other peers have verified their replicas of its data, but not if some
+data has no other good replica. Nothing on such a disk is deleted.`,
 		Example: "  dfsctl disk remove /mnt/disk-b",
 		Args:    cobra.ExactArgs(1),
 	}
 
-	force := c.Flags().Bool("force-lost", false, "give up data that has no other copy and cannot be read from the disk")
+	force := c.Flags().Bool("force-lost", false, "discard unreadable data that has no other replica")
 	noWait := c.Flags().Bool("no-wait", false, "return once the removal has begun")
-	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: forever)")
 
 	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		waitLimit, err := human.ParseDuration(*timeout)

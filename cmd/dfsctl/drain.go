@@ -54,20 +54,21 @@ func blockerPaths(ctx context.Context, client *admin.Client, files []admin.Unmet
 func (x *app) peerDrainCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "drain PEER",
-		Short: "move all data of a peer to the others",
-		Long: `drain empties a peer, for example before it is removed or gets another disk. The peer gets no new
-data. Its data is copied to other peers, verified there and then deleted. Meanwhile all files can be read, and the
-peer's mount works as before. It gets no new tasks, and its programs get SIGTERM and run
-on other peers. The command returns at once. Run it again to see how much is left, or use --wait to
-wait for the end. "peer undrain PEER" stops the draining.
+		Short: "move all of a peer's data to other peers",
+		Long: `Move all data and tasks off a peer, for example before you remove it or replace its disk.
 
-While the other peers are too few for the copies, the data stays, new files lack a copy, and --wait fails.`,
+The peer receives no new data or tasks. Its data is copied to other peers, verified and then deleted, while all files
+stay readable and its mount keeps working. Its running tasks get SIGTERM and restart on other peers.
+
+drain returns at once. Run it again to see how much is left, or use --wait; "peer undrain PEER" cancels it. While too
+few other peers can take the replicas, the data stays, new files lack a replica, and --wait fails.`,
+		Example:           "  dfsctl peer drain --wait attic",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: x.completePeerNames,
 	}
 
-	wait := c.Flags().Bool("wait", false, "return when the peer is empty, and print the progress")
-	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
+	wait := c.Flags().Bool("wait", false, "show progress until the peer is empty")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: forever)")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		waitLimit, err := human.ParseDuration(*timeout)
@@ -152,7 +153,7 @@ func printDrain(ctx context.Context, w io.Writer, client *admin.Client, d admin.
 func (x *app) peerUndrainCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:               "undrain PEER",
-		Short:             "stop draining a peer; it gets new data again",
+		Short:             "stop draining a peer, so that it receives data again",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: x.completePeerNames,
 	}

@@ -17,10 +17,12 @@ import (
 func (x *app) duCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "du [DIR]",
-		Short: "the size of a directory and of its entries, largest first",
-		Long: `du adds up DIR from this peer's metadata. Without DIR it takes the current directory, or else the whole
-drive. USED is the space of one copy, without holes; SIZE is the length of the files. A file with several names
-counts once. Directories that you may not list are left out.`,
+		Short: "show disk usage, largest entries first",
+		Long: `Show the disk usage of DIR and its entries, from this peer's metadata. DIR defaults to the current
+directory, or else the whole drive.
+
+USED is the space of one replica, excluding holes, and SIZE is the files' length. Hard-linked files count once.
+Directories that you may not list are left out.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 

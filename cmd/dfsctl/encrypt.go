@@ -21,19 +21,21 @@ import (
 func (x *app) clusterEncryptCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "encrypt",
-		Short: "encrypt what the peers store, also what they stored before",
-		Long: `encrypt is for clusters that were created before dfs encrypted its data. From now on the peers encrypt
-what they store, and in the background they write older files anew. "dfsctl status" shows the progress. The drive stays
-usable, and the work goes on after restarts. --repair-rate of dfsd limits its speed.
+		Short: "encrypt the peers' data, including existing files",
+		Long: `Turn on encryption in a cluster that was created without it. The peers encrypt new data at once, and
+rewrite existing files in the background.
 
-With --rotate, the cluster gets another key for everything that is written from now on. The keys of older data are
-wrapped anew, under a key that only the present members get. No file is written anew.`,
+The drive stays usable, and the work resumes after restarts. "dfsctl status" shows the progress, and dfsd's
+--repair-rate limits the speed.
+
+--rotate adds a new key for all future writes. It rewrites no files, but rewraps the keys of older data under a key
+that only current members receive.`,
 		Args: cobra.NoArgs,
 	}
 
-	rotate := c.Flags().Bool("rotate", false, "add another key, and wrap the older ones anew")
-	wait := c.Flags().Bool("wait", false, "return when nothing plain is left on any disk, and print the progress")
-	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "with --wait: how long to wait (default, or 0: for ever)")
+	rotate := c.Flags().Bool("rotate", false, "add a new key, and rewrap the older ones")
+	wait := c.Flags().Bool("wait", false, "show progress until no unencrypted data is left on any disk")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "time limit for --wait (default, or 0: none)")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		waitLimit, err := human.ParseDuration(*timeout)

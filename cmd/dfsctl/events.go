@@ -22,10 +22,10 @@ import (
 )
 
 func (x *app) eventsCmd() *cobra.Command {
-	c := &cobra.Command{Use: "events", Short: "recent events on all peers", Args: cobra.NoArgs}
-	follow := c.Flags().BoolP("follow", "f", false, "continue, and print new events")
+	c := &cobra.Command{Use: "events", Short: "show recent events from all peers", Args: cobra.NoArgs}
+	follow := c.Flags().BoolP("follow", "f", false, "keep printing new events")
 	audit := c.Flags().Bool("audit", false,
-		"who did what instead: the last 1000 administrative acts, also refused ones")
+		"show the audit log instead: the last 1000 administrative actions, including refused ones")
 	c.MarkFlagsMutuallyExclusive("follow", "audit")
 
 	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
@@ -72,7 +72,8 @@ func (x *app) eventsTestCmd() *cobra.Command {
 		Short: "make this peer call its hook once, and show the result",
 		Args:  cobra.NoArgs,
 	}
-	severity := human.Keyword.Flag(c.Flags(), "severity", admin.SeverityError, "of the event: info, warning or error")
+	severity := human.Keyword.Flag(c.Flags(), "severity", admin.SeverityError,
+		"the event's severity: info, warning or error")
 	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if !slices.Contains([]string{admin.SeverityInfo, admin.SeverityWarning, admin.SeverityError}, *severity) {
 			return fault.New("--severity", fault.Invalid, "%q: write info, warning or error", *severity)

@@ -16,10 +16,11 @@ func (x *app) explainCmd() *cobra.Command {
 	peer := x.peerInfoCmd()
 	c := &cobra.Command{
 		Use:   "explain PATH|TASK|PEER",
-		Short: "explain where a task runs or why it waits, where a file is stored, or the state of a peer",
-		Long: `For a task, explain gives the reason why it runs on its peer, or for each peer the reason why it does not
-run there. For a file it lists the peers that have it, and for a peer it shows its state. A number means a task, unless
-a file in the current directory has that name.`,
+		Short: "explain the state of a task, file or peer",
+		Long: `Explain why a task runs on its peer or why each peer does not take it, which peers store a file, or
+what state a peer is in.
+
+A number means a task, unless a file in the current directory has that name.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: task.ValidArgsFunction,
 	}

@@ -22,15 +22,15 @@ import (
 func (x *app) fileCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "file",
-		Short: "store, fetch, list and remove files, also without a mount",
-		Long: `file copies single files to and from the drive. A PATH outside all mounts begins at the top of the
-drive, as /docs/letter does.
+		Short: "copy, list and remove files, even without a mount",
+		Long: `Copy single files to and from the drive, even without a mount. A PATH outside all mounts, such as
+/docs/letter, starts at the drive's root.
 
-If the peer has a mount, the commands go through it, with your rights. Otherwise the peer must be an admin, and only its
-owner and root may use them. They then reach every file.
+If the peer has a mount, these commands use it, with your permissions. Otherwise the peer must be an admin, and only
+its owner and root may use them, with access to every file.
 
 put and get with --force replace the old file, so other hard links keep the old contents. On Windows, the new file
-gets its rights as after any other save by rename.`,
+gets its permissions as after any other save by rename.`,
 	}, x.filePutCmd(), x.fileGetCmd(), x.fileListCmd(), x.fileRemoveCmd())
 }
 
@@ -50,10 +50,11 @@ func (x *app) printCopyResult(c *cobra.Command, drivePath, local string, size in
 func (x *app) filePutCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "put LOCAL PATH",
-		Short: "store a local file in the drive",
-		Long: `put makes missing directories, and returns when the file is synced. PATH never shows a part of the file.
-If PATH is a directory or ends with a slash, the file goes into it. A new file gets the mode of LOCAL. The LOCAL - is
-the standard input. A default ACL of the directory limits the mode.`,
+		Short: "copy a local file to the drive",
+		Long: `Copy LOCAL, or standard input if LOCAL is "-", to the drive, creating missing directories.
+
+The file appears atomically, and put returns once it is synced. If PATH is a directory or ends with a slash, the file
+goes into it. A new file gets the mode of LOCAL, limited by the directory's default ACL.`,
 		Example: "  dfsctl file put letter.txt /docs/letter.txt",
 		Args:    cobra.ExactArgs(2),
 	}
@@ -129,9 +130,11 @@ func endsWithSlash(name string) bool { return name != "" && os.IsPathSeparator(n
 func (x *app) fileGetCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "get PATH LOCAL",
-		Short: "copy a file of the drive to a local file",
-		Long: `get returns when the local file is synced. LOCAL never shows a part of the file. If LOCAL is a
-directory, the file goes into it. A new file gets the mode of PATH. The LOCAL - is the standard output.`,
+		Short: "copy a file from the drive",
+		Long: `Copy a file from the drive to LOCAL, or to standard output if LOCAL is "-".
+
+The file appears atomically, and get returns once it is synced. If LOCAL is a directory, the file goes into it. A new
+file gets the mode of PATH.`,
 		Example: "  dfsctl file get /docs/letter.txt .",
 		Args:    cobra.ExactArgs(2),
 	}

@@ -43,7 +43,7 @@ var fileTypes = map[fs.FileMode]string{
 }
 
 func (x *app) fileListCmd() *cobra.Command {
-	c := &cobra.Command{Use: "list [PATH]", Short: "the files in a directory of the drive", Args: cobra.MaximumNArgs(1)}
+	c := &cobra.Command{Use: "list [PATH]", Short: "list a directory on the drive", Args: cobra.MaximumNArgs(1)}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name := "."
 		if len(args) > 0 {

@@ -25,9 +25,10 @@ type fileRemoveResult struct {
 func (x *app) fileRemoveCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove PATH",
-		Short: "remove a file, a link or an empty directory of the drive",
-		Long: `remove moves PATH into the trash, as rm does; "dfsctl trash restore" brings it back. Where the trash is
-off, it needs --force. A PATH outside all mounts must begin with a slash.`,
+		Short: "remove a file, link or empty directory from the drive",
+		Long: `Move PATH to the trash, as rm does; "dfsctl trash restore" brings it back.
+
+Where the trash is off, remove needs --force. A PATH outside all mounts must start with a slash.`,
 		Example: "  dfsctl file remove /docs/letter.txt",
 		Args:    cobra.ExactArgs(1),
 	}

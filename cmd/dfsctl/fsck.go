@@ -18,11 +18,12 @@ import (
 func (x *app) fsckCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "fsck [PATH]",
-		Short: "find the files that cannot be read completely",
-		Long: `fsck makes the peers read and verify every block of every file below PATH (default: the whole drive). It
-lists the damaged files: those with a block that has no good replica. To repair such a block, overwrite it, or bring
-back a peer that has a good replica. Bad replicas of other blocks are repaired automatically. The exit code is 6 if a
-file is damaged. The progress and the time left go to standard error.`,
+		Short: "find damaged files",
+		Long: `Verify every block of every file below PATH (default: the whole drive). List the damaged files,
+which have a block without a good replica, and exit with code 6 if there are any.
+
+To repair such a block, overwrite it or bring back a peer with a good replica. Bad replicas of other blocks are
+repaired automatically. Progress and the time left go to standard error.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 

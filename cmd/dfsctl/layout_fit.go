@@ -18,16 +18,18 @@ import (
 func (x *app) layoutFitCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "fit",
-		Short: "lower all layouts that ask for more copies than the members can hold (--yes)",
-		Long: `fit gives such files and directories as many copies as the members can hold, absent ones included. That
-also covers the trash and snapshots. Without --yes it only counts them. The exit code is 6 if such data remains.
+		Short: "lower layouts that need more replicas than the members can hold (--yes)",
+		Long: `Lower each layout that needs more replicas than the members, including offline ones, can hold. This
+covers the trash and snapshots too.
 
-No file is deleted. But the former layouts are forgotten, also when peers join later, and members that leave or store no
-more lose their copies.`,
+Without --yes, fit only counts the affected files and directories. It exits with code 6 if any remain.
+
+No file is deleted, but the former layouts do not return when more peers join, and members that are leaving or no
+longer store data lose their replicas.`,
 		Args: cobra.NoArgs,
 	}
 
-	dryRun := c.Flags().Bool("dry-run", false, "only name some of the files, however long the search takes")
+	dryRun := c.Flags().Bool("dry-run", false, "only list some of the files, however long the search takes")
 	yes := c.Flags().Bool("yes", false, "lower the layouts")
 	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		status, err := client.Status(c.Context())

@@ -15,10 +15,12 @@ import (
 func (x *app) lockCmd() *cobra.Command {
 	list := &cobra.Command{
 		Use:   "list [PATH]",
-		Short: "the holders of file locks, and the programs that wait",
-		Long: `list shows the locks (fcntl and flock) on a file, or on all files: which program has locked which bytes,
-and which programs wait, in the order in which they get the lock. Without PATH, it needs root or the peer's owner, and
-shows paths from the top of the drive. A file that was removed, or that you may not see, has its inode number instead.`,
+		Short: "list who holds and who waits for file locks",
+		Long: `List the fcntl and flock locks on one file or on all files: which program holds which byte range,
+and which programs are waiting, in queue order.
+
+Without PATH, list needs root or the peer's owner, and shows paths from the drive's root. A file that was removed, or
+that you may not see, appears as its inode number.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 
@@ -49,7 +51,7 @@ shows paths from the top of the drive. A file that was removed, or that you may 
 		names := peerNamesByID(c, client)
 		return x.printResult(c, doc, func(w io.Writer) { printLocks(w, doc, names) })
 	}
-	return cli.Group(&cobra.Command{Use: "lock", Short: "file locks"}, list)
+	return cli.Group(&cobra.Command{Use: "lock", Short: "list file locks"}, list)
 }
 
 func printLocks(w io.Writer, doc admin.Locks, names map[string]string) {

@@ -49,57 +49,68 @@ type app struct {
 	json bool
 }
 
-// usualCommands is the overview that dfsctl prints without arguments, and at the top of its help.
-const usualCommands = `  dfsctl status                    is the drive healthy, and how full are the peers?
-  dfsctl dashboard                 see everything in a browser
+// usualCommands is the overview that dfsctl prints without arguments, and in its help.
+const usualCommands = `  dfsd setup                       set up the drive on this machine
+  dfsctl status                    show health and free space
+  dfsctl dashboard                 show the cluster in a browser
   dfsctl token create              let another machine join
   dfsctl peer list                 list the machines
-  dfsctl file list                 list files, also without a mount; put and get copy them
-  dfsctl versions PATH             list the earlier saves of a file
-  dfsctl restore PATH              get a removed file or an earlier save back
-  dfsctl snapshot create PATH      keep a directory as it is now
-  dfsctl sync add LOCAL DRIVE      keep a local copy of a folder, to work without a network
+  dfsctl file list                 list files, even without a mount
+  dfsctl versions PATH             list a file's earlier versions
+  dfsctl restore PATH              restore a removed or changed file
+  dfsctl snapshot create PATH      take a snapshot of a directory
+  dfsctl backup run DIR --to REPO  back up a directory
+  dfsctl wait durable PATH         wait until data is safely stored
+  dfsctl sync add LOCAL DRIVE      keep a local copy for offline work
   dfsctl run -- COMMAND            run a program on the least loaded peer`
+
+var rootTopics = []cli.Topic{{
+	Name:  "peer-selection",
+	Title: "which local peer dfsctl talks to",
+	Text: `dfsctl talks to a peer that runs on this machine. It uses the first of these:
+
+  the peer whose mount contains the path argument
+  the peer given by --data DIR or DFS_DATA
+  the peer whose mount contains the current directory
+  the peer in the user's data directory
+  the only running peer
+
+If several peers match and all belong to one cluster, a cluster-wide command uses one of them. Otherwise dfsctl lists
+them and does nothing.`,
+}, {
+	Name:  "conventions",
+	Title: "units, aliases and exit codes",
+	Text: `In sizes, K, M, G and T are powers of 1024, and kB, MB, GB and TB are powers of 1000. Durations take s, m
+(minutes), h, d, w, mo (30 days) and y (365 days), or words, as in "2 weeks". Every "list" command has the alias "ls",
+and every "remove" command the alias "delete".
+
+Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degraded, 7 conflict.`,
+}}
 
 func newRootCmd(locator *locate.Locator) *cobra.Command {
 	x := &app{Locator: locator}
 	c := &cobra.Command{
 		Use:   "dfsctl",
-		Short: "show and change a dfs cluster",
-		Long: `dfsctl shows and changes a dfs cluster. Most people need these commands:
+		Short: "inspect and manage a dfs cluster",
+		Long: `Inspect and manage a dfs cluster through the peer on this machine.
 
-` + usualCommands + `
-
-It works with a peer that runs on this machine, and uses the first of these:
-
-  the peer whose mount contains the path argument
-  the peer of --data DIR, or of the variable DFS_DATA
-  the peer whose mount contains the current directory
-  the peer in the user's data directory
-  the only peer that runs on this machine
-
-If several fit and all belong to one cluster, a command about the whole cluster asks one of them. Otherwise dfsctl
-lists them and does nothing.
-
-Sizes: K, M, G and T are powers of 1024; kB, MB, GB and TB are powers of 1000. Times: s, m (minutes), h, d, w, mo (30
-days) and y (365 days), or words, as in "2 weeks". You may type "ls" for each command "list", and "delete" for
-each command "remove".
-
-Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degraded, 7 conflict.`,
+The most common commands are:
+` + usualCommands,
+		Annotations: cli.Topics(rootTopics),
 	}
 
 	c.PersistentPreRun = x.DeferPeerChoice
-	c.PersistentFlags().String("data", "", "data directory of the peer to ask (default: the user's)")
+	c.PersistentFlags().String("data", "", "the peer's data directory (default: the user's)")
 	c.PersistentFlags().BoolVar(&x.json, "json", false, "print JSON")
 
 	files := []*cobra.Command{x.fileCmd(), x.whereCmd(), x.statCmd(), x.duCmd(), x.watchCmd(), x.layoutCmd(),
 		x.lockCmd(), x.lsofCmd(), x.fsckCmd()}
-	files = append(files, historycmd.Commands(locator)...)
 	files = append(files, x.quotaCmd(), x.sharedCmd(), x.pinCmd(), synccmd.Command(newSyncProgress),
 		servecmd.Command(x.ListMounts))
 	cli.AddSection(c, "Files", files...)
+	cli.AddSection(c, "History and backups", append(historycmd.Commands(locator), x.backupCmd())...)
 	cli.AddSection(c, "Cluster", x.statusCmd(), x.waitCmd(), x.eventsCmd(), x.explainCmd(), x.peerCmd(), x.diskCmd(),
-		x.tokenCmd(), x.peopleCmd(), x.sessionCmd(), x.repairCmd(), x.rebalanceCmd(), x.scrubCmd(), x.backupCmd(),
+		x.tokenCmd(), x.peopleCmd(), x.sessionCmd(), x.repairCmd(), x.rebalanceCmd(), x.scrubCmd(),
 		x.clusterCmd(), x.dashboardCmd(), x.topCmd(), x.activityCmd(), x.bundleCmd(), cli.VersionCommand())
 
 	plane := planecmd.SubcommandFactory{
@@ -110,9 +121,9 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degr
 			return line.show, line.clear
 		},
 	}
-	cli.AddSection(c, "Programs", plane.Programs()...)
+	cli.AddSection(c, "Tasks", plane.Programs()...)
 	cli.AddSection(c, "Shared objects", plane.Objects()...)
-	cli.AddSection(c, "Models of operating systems", append(plane.Models(), simcmd.Command(), x.labCmd())...)
+	cli.AddSection(c, "Teaching", append(plane.Models(), simcmd.Command(), x.labCmd())...)
 
 	return cli.GroupWithOverview(c, usualCommands)
 }

@@ -20,10 +20,12 @@ import (
 func (x *app) whereCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "where PATH",
-		Short: "which peers have the blocks of a file",
-		Long: `where lists the extents of a file, and asks each peer for the state of its replicas: ok, missing, rotten,
-writing, or unreachable if the peer does not answer. It says so if the file is not as safe as its layout
-asks. Every peer has the files of up to 256 bytes.`,
+		Short: "show which peers store a file",
+		Long: `List a file's extents and the state of each replica: ok, missing, rotten (corrupt), writing, or
+unreachable if the peer does not answer.
+
+where also reports if the file is less safe than its layout requires. Files of up to 256 bytes are stored on every
+peer.`,
 		Args: cobra.ExactArgs(1),
 	}
 
@@ -104,7 +106,7 @@ func printWhere(w io.Writer, doc admin.Where, names map[string]string) {
 }
 
 func (x *app) statCmd() *cobra.Command {
-	c := &cobra.Command{Use: "stat PATH", Short: "the metadata of a file", Args: cobra.ExactArgs(1)}
+	c := &cobra.Command{Use: "stat PATH", Short: "show a file's metadata", Args: cobra.ExactArgs(1)}
 	c.RunE = x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.Stat(c.Context(), path)
 		if err != nil {
@@ -125,7 +127,7 @@ func (x *app) statCmd() *cobra.Command {
 }
 
 func (x *app) layoutCmd() *cobra.Command {
-	get := &cobra.Command{Use: "get PATH", Short: "how PATH is stored", Args: cobra.ExactArgs(1)}
+	get := &cobra.Command{Use: "get PATH", Short: "show how PATH is stored", Args: cobra.ExactArgs(1)}
 	get.RunE = x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.Layout(c.Context(), path)
 		if err != nil {
@@ -137,17 +139,20 @@ func (x *app) layoutCmd() *cobra.Command {
 	set := &cobra.Command{
 		Use:   "set PATH LAYOUT",
 		Short: "change how a directory is stored",
-		Long: `set changes the given settings and leaves the others. New files and directories in PATH get its layout.
-Existing ones follow a new number of copies or shards, unless it was set for them separately: their data is converted
-when it has not changed for an hour, or at once by "dfsctl layout convert". Only root and the peer's owner may ask for
-more copies, shards or zones than the members provide.
+		Long: `Change the given layout settings of PATH, and keep the others. New files and directories in PATH
+inherit its layout.
 
   copies=N|auto  policy=balanced|least-stored|lowest-latency|local-first  unit=512..4M  zones=N
-  commit=close  closes and removals always wait for the other peers
-  commit=writeback  write-back caching in PATH and below, for checkouts, builds and scratch data. A failure can lose
-    the changes of the last second. commit=auto restores the default
-  ec=DATA+PARITY  erasure coding: any PARITY peers may fail. A file is converted when it has not changed for an hour
-  trash=TIME|off|inherit  how long files that are removed from now on, in PATH and below, can be had back`,
+  ec=DATA+PARITY          erasure coding, which survives the loss of any PARITY peers
+  commit=close            write-through: closes and removals always wait for the other peers
+  commit=writeback        write-back caching in PATH and below, for checkouts, builds and scratch
+                          data; a failure can lose the last second of changes
+  commit=auto             restore the default
+  trash=TIME|off|inherit  how long the trash keeps files removed from now on, in PATH and below
+
+Existing files follow a new replica or shard count unless they have their own. Their data is converted once it has
+been unchanged for an hour, or at once by "dfsctl layout convert". Erasure coding waits that hour for new files too.
+Only root and the peer's owner may ask for more replicas, shards or zones than the members provide.`,
 		Example: "  dfsctl layout set ~/dfs/photos copies=3,policy=least-stored\n" +
 			"  dfsctl layout set ~/dfs/build commit=writeback",
 		Args: cobra.MinimumNArgs(2),
@@ -173,7 +178,7 @@ more copies, shards or zones than the members provide.
 		})
 	})
 
-	return cli.Group(&cobra.Command{Use: "layout", Short: "copies, parity, policy and unit of a directory"}, get, set,
+	return cli.Group(&cobra.Command{Use: "layout", Short: "manage replication, erasure coding and placement"}, get, set,
 		x.layoutPlanCmd(), x.layoutConvertCmd(), x.layoutFitCmd())
 }
 

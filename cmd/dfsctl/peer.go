@@ -19,9 +19,9 @@ import (
 )
 
 func (x *app) peerCmd() *cobra.Command {
-	list := &cobra.Command{Use: "list", Short: "the members", Args: cobra.NoArgs}
+	list := &cobra.Command{Use: "list", Short: "list the members", Args: cobra.NoArgs}
 	near := list.Flags().Bool("nearby", false,
-		"the peers whose beacons arrive here instead, also those of other clusters")
+		"list the peers on the local network instead, including other clusters'")
 	list.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if *near {
 			doc, err := client.Nearby(c.Context())
@@ -42,7 +42,7 @@ func (x *app) peerCmd() *cobra.Command {
 		return x.printResult(c, doc, func(w io.Writer) { printPeers(w, st) })
 	})
 
-	return cli.Group(&cobra.Command{Use: "peer", Short: "the peers of the cluster"}, list, x.peerInfoCmd(),
+	return cli.Group(&cobra.Command{Use: "peer", Short: "list, drain and remove peers"}, list, x.peerInfoCmd(),
 		x.peerMaintenanceCmd(), x.peerDropStateCmd(), x.peerDrainCmd(), x.peerUndrainCmd(), x.peerRoleCmd(),
 		x.peerRemoveCmd())
 }
@@ -71,7 +71,7 @@ func printNearby(w io.Writer, doc admin.Nearby) {
 func (x *app) peerInfoCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:               "info PEER",
-		Short:             "the details of a member",
+		Short:             "show a member's details",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: x.completePeerNames,
 	}
@@ -137,11 +137,14 @@ func printPeerInfo(ctx context.Context, w io.Writer, client *admin.Client, info 
 func (x *app) peerMaintenanceCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "maintenance PEER",
-		Short: "announce that a peer will be away, so that its data is not copied",
-		Long: `maintenance announces that a peer may be away for some time. Its data is not copied to other peers
-before that time is over. Without an announcement, copying begins 10 minutes after the peer vanished, or 24 hours
-after it was stopped (--repair-after and --repair-after-stop of dfsd). The peer works as usual until it is stopped,
-but gets new data only if that data would be less safe without it.`,
+		Short: "announce downtime, so that a peer's data is not re-replicated",
+		Long: `Announce that a peer may be offline for a while, so that its data is not re-replicated during that
+time.
+
+Otherwise re-replication starts 10 minutes after a peer becomes unreachable, or 24 hours after a clean stop (dfsd's
+--repair-after and --repair-after-stop). The peer works as usual until you stop it, but receives new data only if that
+data would otherwise be less safe.`,
+		Example:           "  dfsctl peer maintenance attic --for 8h",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: x.completePeerNames,
 	}
@@ -179,38 +182,39 @@ but gets new data only if that data would be less safe without it.`,
 func (x *app) peerRemoveCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove PEER",
-		Short: "end the membership of a peer that will not come back",
-		Long: `remove ends the membership of a peer, with its name, its sessions and its vote. New copies of its data
-are made from the other peers' replicas, if another peer can take them.
+		Short: "permanently remove a peer from the cluster",
+		Long: `Remove a peer from the cluster, with its name, sessions and vote. Its data is re-replicated from the
+remaining replicas if another peer can take it.
 
-A member that is away is removed without reading any data. The command only waits for peers that still check their
+An offline member is removed without reading any data; remove only waits for peers that are still checking their
 stores after a start. It refuses if some data may exist only on that member. With --force-lost it neither waits nor
-refuses, and that data is lost. If other storing members are away, the refusal names them instead, because they may
-have that data. --also-lost says that they will not come back either; it does not remove them.
+refuses, and that data is lost. If other storage members are offline, the refusal names them instead, because they may
+hold the data. --also-lost declares that they will not return either, but does not remove them.
 
-For a living member --yes is needed. It leaves as with "dfsd leave": first all its data is copied and verified, and
-another member gets its vote. Meanwhile the drive is read-only on its mount. Ctrl-C and --timeout cancel the removal.
---cancel does that for a removal that was interrupted.
+An online member needs --yes, and leaves as with "dfsd leave": its data is copied and verified, and another member
+takes its vote. Meanwhile its mount is read-only. Ctrl-C or --timeout cancels the removal, and --cancel cancels one
+that was interrupted.
 
---now shuts a member out within seconds, whatever it does, as after a theft. Its vote moves, and then it is treated like
-a member that is away: nothing is copied first, and bytes that it has not sent stay there. If its vote cannot move, or
-it may have a last copy, the command refuses, and it stays a member as before. A new machine needs only a token to
-join, so the valid ones are listed.
+--now locks a member out within seconds whatever it does, for example after a theft. Its vote moves, and it is then
+treated as offline: nothing is copied first, and its unsent data stays there. If the vote cannot move, or the member
+may hold a last replica, remove refuses, and the member stays.
+Because a token is enough to join, the valid tokens are listed.
 
-A removed peer that comes back learns that it was removed. It can join again as a new peer.`,
+A removed peer that returns learns of its removal, and can join again as a new peer.`,
+		Example:           "  dfsctl peer remove --dry-run attic",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: x.completePeerNames,
 	}
 
 	var req admin.RemoveAsk
-	c.Flags().BoolVar(&req.Yes, "yes", false, "remove it even if it is alive")
+	c.Flags().BoolVar(&req.Yes, "yes", false, "remove it even if it is online")
 	c.Flags().BoolVar(&req.Now, "now", false, "remove it within seconds, without waiting for it or for its data")
 	c.Flags().BoolVar(&req.ForceLost, "force-lost", false, "accept the loss of data that only this member has")
-	c.Flags().StringSliceVar(&req.AlsoLost, "also-lost", nil, "other absent members that will not come back")
+	c.Flags().StringSliceVar(&req.AlsoLost, "also-lost", nil, "other offline members that will not return")
 	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "change nothing, and list the data that would be lost")
 	c.Flags().BoolVar(&req.Cancel, "cancel", false, "cancel a removal that was interrupted")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0",
-		"how long copying the data of a living member may take (default, or 0: for ever)")
+		"how long copying an online member's data may take (default, or 0: forever)")
 
 	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		waitLimit, err := human.ParseDuration(*timeout)

@@ -14,21 +14,22 @@ import (
 func (x *app) peerDropStateCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "drop-state PEER",
-		Short: "let a full far peer give up its earlier state of the drive (--yes)",
-		Long: `A peer with --copy-later keeps an earlier state of the drive until it has all of the next one. If it has
-no room for both, deleting old files does not help, because the earlier state still has them. drop-state deletes that
-state, also from other far peers, and begins the next. The copies of present files stay. First delete files, also from
-the trash and from snapshots.
+		Short: "let a full off-site peer discard its off-site snapshot (--yes)",
+		Long: `Discard the off-site snapshot of a full off-site peer (--copy-later), and start the next one.
 
-Until the next state has arrived, a loss of the home leaves no version of the files that wait for their far copy.
-Without --yes the command only says which state it would delete.`,
+Such a peer keeps its last snapshot until the next is complete. If it lacks space for both, deleting files does not
+help, because the old snapshot still holds them. So delete files first, including from the trash and snapshots, and
+then run drop-state. It discards that snapshot on all off-site peers, but keeps the replicas of current files.
+
+Until the next snapshot is complete, losing the main site leaves no version of the files that still await their
+off-site replica. Without --yes, drop-state only shows which snapshot it would discard.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: x.completePeerNames,
 	}
 
 	var req admin.DropStateAsk
 	c.Flags().BoolVar(&req.Yes, "yes", false, "confirm the deletion")
-	c.Flags().BoolVar(&req.Force, "force", false, "delete it even if data at home is unreadable")
+	c.Flags().BoolVar(&req.Force, "force", false, "discard it even if data at the main site is unreadable")
 
 	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		req.Peer = args[0]

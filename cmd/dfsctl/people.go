@@ -14,21 +14,23 @@ import (
 func (x *app) peopleCmd() *cobra.Command {
 	list := &cobra.Command{
 		Use:   "list",
-		Short: "the users and groups of the drive, also former ones",
-		Long: `list shows each user and group with the number that its files have on this machine, and its account here.
-"absent" means that no machine that this peer has heard from since its start has the account.`,
+		Short: "list the drive's users and groups, including former ones",
+		Long: `List each user and group, with the UID or GID that its files have on this machine, and its local
+account.
+
+"absent" means that the account exists on no machine that this peer has heard from since it started.`,
 		Args: cobra.NoArgs,
 		RunE: x.WithPeer(x.listPeople),
 	}
 
 	forget := &cobra.Command{
 		Use:   "forget NAME",
-		Short: "free the numbers of a former user and group",
-		Long: `forget frees the numbers of a user and a group that no machine has any more, and lists the rest. Use it
-after you have renamed an account, or have given its files to others.
+		Short: "release the UID and GID of a former user and group",
+		Long: `Release the UID and GID of a user and group that no longer exist on any machine, and list the rest.
+Use it after you rename an account or give its files to others.
 
-It changes no file. The account that has such a number, now or later, owns all files that still have it, also in the
-trash and in snapshots, and nothing warns of that.`,
+No file changes. Any account that has such an ID, now or later, owns all files that still carry it, including those in
+the trash and snapshots, and nothing warns you.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
@@ -39,7 +41,7 @@ trash and in snapshots, and nothing warns of that.`,
 		return x.listPeople(c, client, nil)
 	})
 
-	return cli.Group(&cobra.Command{Use: "people", Short: "the names behind the numbers of owners"}, list, forget)
+	return cli.Group(&cobra.Command{Use: "people", Short: "manage the names of UIDs and GIDs"}, list, forget)
 }
 
 func (x *app) listPeople(c *cobra.Command, client *admin.Client, _ []string) error {

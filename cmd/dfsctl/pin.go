@@ -21,7 +21,7 @@ import (
 )
 
 func (x *app) pinCmd() *cobra.Command {
-	group := &cobra.Command{Use: "pin", Short: "keep files on this machine, to read them without a network"}
+	group := &cobra.Command{Use: "pin", Short: "cache files for offline reading"}
 	return cli.Group(group, x.pinAddCmd(), x.pinListCmd(), x.pinRemoveCmd())
 }
 
@@ -29,17 +29,17 @@ func (x *app) pinAddCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add PATH",
 		Short: "keep a directory or a file in this machine's cache",
-		Long: `add fetches everything at or below PATH that you may read into the cache (dfsd config set cache SIZE),
-and keeps it current. It shows the progress, and returns when all is there. The fetching goes on after Ctrl-C.
+		Long: `Fetch everything at or below PATH that you may read into this machine's cache, and keep it up to
+date. Enable the cache with "dfsd config set cache SIZE".
 
-To read the files without a network, run "dfsd config set when-cut-off read". Cached data never
-counts as a copy.`,
+add shows the progress until everything is cached, and fetching continues after Ctrl-C. To read the files offline, run
+"dfsd config set when-cut-off read". Cached data never counts as a replica.`,
 		Example: "  dfsctl pin add ~/dfs/thesis",
 		Args:    cobra.ExactArgs(1),
 	}
 
 	noWait := c.Flags().Bool("no-wait", false, "return at once")
-	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: forever)")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		waitLimit, err := human.ParseDuration(*timeout)
 		if err != nil {
@@ -57,20 +57,20 @@ counts as a copy.`,
 func (x *app) pinListCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [PATH]",
-		Short: "your pins, and how much of each is on this machine",
-		Long: `list shows your pins, or that of PATH. Root and the user who runs the peer see those of all users.
+		Short: "list your pins, and how much of each is cached",
+		Long: `List your pins, or the pin of PATH. Root and the peer's owner see all users' pins.
 
-  complete                      all files can be read without a network
-  partial                       likewise, except for those that the pin's user may not read
-  scanning, fetching, checking  the peer is working on it
+  complete                      all files can be read offline
+  partial                       all files that the pin's user may read can be read offline
+  scanning, fetching, checking  the peer is working on the pin
   incomplete                    some files cannot be fetched; the peer keeps trying
   missing                       the path leads to nothing that the user may read`,
 		Args: cobra.MaximumNArgs(1),
 	}
 
-	wait := c.Flags().Bool("wait", false, "return when the pins are complete, and fail if one cannot become so")
+	wait := c.Flags().Bool("wait", false, "wait until the pins are complete, and fail if one cannot complete")
 	check := c.Flags().Bool("check", false, "read all pinned data to find damage, and wait")
-	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: forever)")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		waitLimit, err := human.ParseDuration(*timeout)
@@ -106,7 +106,7 @@ func (x *app) pinRemoveCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove PATH",
 		Short: "remove a pin",
-		Long:  `remove changes nothing on the drive. The files stay in the cache until it needs their room.`,
+		Long:  `Remove a pin, without changing the drive. The files stay cached until their space is needed.`,
 		Args:  cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			_, doc, err := x.sendToExistingPin(c, admin.PinRemove, args[0])

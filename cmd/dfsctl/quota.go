@@ -28,7 +28,7 @@ import (
 func (x *app) quotaCmd() *cobra.Command {
 	get := &cobra.Command{
 		Use:               "get PATH|ACCOUNT",
-		Short:             "the quotas that limit a path or an account, and their usage",
+		Short:             "show the quotas and usage of a path or account",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeQuota,
 	}
@@ -37,17 +37,16 @@ func (x *app) quotaCmd() *cobra.Command {
 	set := &cobra.Command{
 		Use:   "set DIR|ACCOUNT LIMITS",
 		Short: "change the limits of a directory or an account",
-		Long: `set changes the limits that you name and leaves the others. The value "none" removes a limit.
+		Long: `Change the given limits of a directory or account, and keep the others. The value "none" removes a
+limit.
 
-For a directory, set returns when its files are counted. Beyond a limit, programs get EDQUOT. LIMITS are
+For a directory, set returns once its files are counted. Programs that exceed a limit get EDQUOT.
+  bytes=SIZE  files=N   total data, and number of files and directories, below DIR
 
-  bytes=SIZE  files=N   the data of everything below it, and the number of its files and directories
-
-An ACCOUNT is user:NAME or peer:NAME; user:* and peer:* apply to all accounts that have no such limit of their own.
-Its limits concern the control plane, and are no limits on files:
-
+An ACCOUNT is user:NAME or peer:NAME; user:* and peer:* cover all accounts without such a limit of their own. Account
+limits apply to the control plane, not to files:
   tasks=N/TIME         tasks submitted within TIME
-  keys=N  bytes=SIZE   keys of the shared memory (dfsctl kv) and their bytes, for the account that set them last`,
+  keys=N  bytes=SIZE   keys in "dfsctl kv" and their size, charged to the account that last set them`,
 		Example: `  dfsctl quota set ./photos bytes=100G,files=50000
   dfsctl quota set user:ann tasks=100/1h,keys=1000,bytes=4M
   dfsctl quota set 'user:*' tasks=1000/1d`,
@@ -70,14 +69,14 @@ Its limits concern the control plane, and are no limits on files:
 			return x.setQuota(c, client, path, args[0], "bytes=none,files=none")
 		}))
 
-	list := &cobra.Command{Use: "list", Short: "all quotas, and their usage", Args: cobra.NoArgs}
+	list := &cobra.Command{Use: "list", Short: "list all quotas and their usage", Args: cobra.NoArgs}
 	history := list.Flags().Bool("history", false,
-		"also count what only snapshots and the trash hold, and the desktop's trash; may take minutes")
+		"also count data held only by snapshots, the trash and the desktop's trash; may take minutes")
 	list.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		return x.listQuotas(c, client, *history)
 	})
 
-	group := &cobra.Command{Use: "quota", Short: "limits on a directory's files, or on a user's tasks and keys"}
+	group := &cobra.Command{Use: "quota", Short: "limit directories, tasks and keys"}
 	return cli.Group(group, get, set, remove, list)
 }
 

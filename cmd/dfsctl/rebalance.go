@@ -48,20 +48,22 @@ func (x *app) rebalanceCmd() *cobra.Command {
 		return c
 	}
 
-	start := newVerbCmd(admin.RebalanceStart, "move data now, and allow automatic moves again", "")
-	start.Flags().Bool("wait", false, "return when the peers are equally full, and print the progress")
-	human.Timeout.Flag(start.Flags(), "timeout", "0", "with --wait: how long to wait (default, or 0: for ever)")
+	start := newVerbCmd(admin.RebalanceStart, "rebalance now, and re-enable automatic rebalancing", "")
+	start.Flags().Bool("wait", false, "show progress until the peers are balanced")
+	human.Timeout.Flag(start.Flags(), "timeout", "0", "time limit for --wait (default, or 0: none)")
 
 	return cli.Group(&cobra.Command{
 		Use:   "rebalance",
-		Short: "even out how full the peers are",
-		Long: `dfs moves data from full peers to emptier ones. This begins automatically when one peer has been 10
-percentage points fuller than another for 10 minutes (--rebalance-after of dfsd), and ends when the difference is at
-most 2 points. A tenth of each peer stays free. Missing copies are repaired first.`,
-	}, newVerbCmd(admin.RebalancePlan, "which data would move now, from which peer to which", ""), start,
-		newVerbCmd(admin.RebalanceStatus, "the progress, and how full the peers are", ""),
-		newVerbCmd(admin.RebalanceStop, "stop moving data, until the next start",
-			`stop ends the current moves. There are no automatic moves either, until "dfsctl rebalance start".`))
+		Short: "even out the peers' disk usage",
+		Long: `Move data from full peers to emptier ones.
+
+Rebalancing starts automatically once one peer has been 10 percentage points fuller than another for 10 minutes
+(dfsd's --rebalance-after), and stops at a difference of 2 points. A tenth of each peer stays free, and missing
+replicas are repaired first.`,
+	}, newVerbCmd(admin.RebalancePlan, "show which data would move, and between which peers", ""), start,
+		newVerbCmd(admin.RebalanceStatus, "show the progress, and each peer's usage", ""),
+		newVerbCmd(admin.RebalanceStop, "stop rebalancing until the next start",
+			`Stop the current moves, and suspend automatic rebalancing until "dfsctl rebalance start".`))
 }
 
 // followRebalance returns when no data moves any more. It prints the progress every few seconds.

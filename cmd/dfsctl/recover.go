@@ -21,27 +21,28 @@ import (
 )
 
 func (x *app) clusterCmd() *cobra.Command {
-	c := &cobra.Command{Use: "cluster", Short: "encryption, and recovery after the loss of a majority"}
+	c := &cobra.Command{Use: "cluster", Short: "encrypt the cluster, or recover from a lost quorum"}
 	return cli.Group(c, x.clusterEncryptCmd(), x.clusterRecoverCmd(), x.clusterRejoinCmd())
 }
 
 func (x *app) clusterRecoverCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "recover",
-		Short: "restart the cluster from this peer, after most voters were lost for good",
-		Long: `recover makes a drive usable again that has stopped because most of its voters are lost for good. It also
-chooses this peer's side if the peers have different histories, as after the restore of a machine from a backup.
+		Short: "restart the cluster from this peer after a permanent loss of quorum",
+		Long: `Make the drive usable again after it has permanently lost its quorum. Run this on a surviving peer.
 
-Run it on a surviving peer. Without --yes it changes nothing. It shows since when this peer lacks changes, and
-the data that would be lost. With --yes this peer becomes the only voter and serves the drive in that state. The
-command refuses while a reachable peer has a leader or a newer log, or has recovered the drive already.
+Without --yes, recover only shows since when this peer has missed changes, and which data would be lost. With --yes,
+this peer becomes the only voter and serves the drive in that state. recover refuses while a reachable peer has a
+leader or a newer log, or has already recovered the drive. If the peers' histories have diverged, as after a machine
+is restored from a backup, recover chooses this peer's history.
 
-On a peer with --copy-later, the newest files may lack bytes. Its last whole state of the drive becomes a snapshot.
+If the other peers are still running somewhere, you end up with two separate drives that can never be merged.
 
-If the other peers still run somewhere, there will be two separate drives, and they can never be merged.
+On an off-site peer (--copy-later), the newest files may be incomplete, so its last complete state of the drive
+becomes a snapshot.
 
-The lost peers remain members until "dfsctl peer remove". If one comes back, it neither serves nor deletes data until
-"dfsctl cluster rejoin" runs there. Other survivors rejoin by themselves, unless that needs a decision.`,
+Lost peers remain members until "dfsctl peer remove". One that returns neither serves nor deletes data until you run
+"dfsctl cluster rejoin" on it. Other survivors rejoin automatically, unless that needs a decision.`,
 		Args: cobra.NoArgs,
 	}
 
@@ -251,15 +252,16 @@ func (x *app) clusterRejoinCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "rejoin",
 		Short: "return this peer to a cluster that was recovered without it",
-		Long: `rejoin is for a peer that comes back after its cluster was recovered without it. Such a peer
-neither serves nor deletes data. To undo a mistaken recovery, run rejoin on the peer that was recovered. It is also
-for a peer whose history differs from that of the peers that serve the drive. A survivor that has rejoined by itself
-returns to the old drive only with --epoch.
+		Long: `Return this peer to a cluster that was recovered without it, or whose history differs from its own.
+Until then, the peer neither serves nor deletes data.
 
-Without --yes it changes nothing. It shows the changes that only this peer has. With --yes it moves these changes to
-a separate directory in the data directory, and makes the peer a member of the others' cluster again. The peer's
-copies of files are used again. Those of files that the other drive never had stay as long as that directory
-exists. Those of files that it has deleted or changed are freed: to keep them, run "dfsd salvage" first.`,
+Without --yes, rejoin only shows the changes that exist on this peer alone. With --yes, it moves them to a separate
+directory in the data directory, and makes the peer a member again. The peer's replicas are reused. Replicas of files
+that the other drive never had stay as long as that directory exists. Replicas of files that the other drive has
+deleted or changed are freed; to keep those files, run "dfsd salvage" first.
+
+To undo a mistaken recovery, run rejoin on the peer that was recovered. A survivor that rejoined automatically needs
+--epoch to return to the old drive.`,
 		Args: cobra.NoArgs,
 	}
 

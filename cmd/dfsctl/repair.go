@@ -16,7 +16,7 @@ import (
 func (x *app) repairCmd() *cobra.Command {
 	status := &cobra.Command{
 		Use:   "status",
-		Short: "missing copies, bad replicas and completed repairs",
+		Short: "show missing and bad replicas, and completed repairs",
 		Args:  cobra.NoArgs,
 	}
 	status.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
@@ -78,6 +78,6 @@ func (x *app) repairCmd() *cobra.Command {
 		})
 	})
 
-	return cli.Group(&cobra.Command{Use: "repair", Short: "missing copies and bad replicas"}, status,
+	return cli.Group(&cobra.Command{Use: "repair", Short: "track missing and bad replicas"}, status,
 		x.repairAcceptCmd())
 }

@@ -16,9 +16,11 @@ const shortenedShownMax = 10 // files in the text of a status
 func (x *app) repairAcceptCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "accept PATH",
-		Short: "accept that a power cut has shortened files",
-		Long: `dfsctl status names the files whose ends a power cut has taken, until they are written anew or removed.
-accept takes the files at PATH and below it off that list. It changes no file.`,
+		Short: "accept that a power cut has truncated files",
+		Long: `Remove the files at or below PATH from the list of files that a power cut truncated. No file is
+changed.
+
+Otherwise "dfsctl status" reports these files until they are rewritten or removed.`,
 		Args: cobra.ExactArgs(1),
 	}
 

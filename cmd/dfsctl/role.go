@@ -16,9 +16,10 @@ func (x *app) peerRoleCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "role PEER admin|user|reader",
 		Short: "change what a peer may do",
-		Long: `role changes what a peer may do. "dfsctl token create" describes the roles. A peer loses rights
-at once, after it has sent what its programs have written. The mount of a reader that gets more rights becomes writable
-within a second. One peer always remains admin.`,
+		Long: `Change a peer's role. "dfsctl token create --help" describes the roles.
+
+A peer loses permissions as soon as it has sent its buffered writes. A promoted reader's mount becomes writable within
+a second. One peer always remains an admin.`,
 		Args: cobra.ExactArgs(2),
 	}
 

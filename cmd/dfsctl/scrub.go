@@ -38,16 +38,18 @@ func (x *app) scrubCmd() *cobra.Command {
 
 	start := newVerbCmd("start", admin.ScrubStart, "verify all data on all peers now")
 	start.Flags().Bool("wait", false, "return when all data is verified and repaired")
-	human.Timeout.Flag(start.Flags(), "timeout", "0", "with --wait: how long to wait (default, or 0: for ever)")
+	human.Timeout.Flag(start.Flags(), "timeout", "0", "time limit for --wait (default, or 0: none)")
 
 	return cli.Group(&cobra.Command{
 		Use:   "scrub",
-		Short: "verify the peers' data, and repair it",
-		Long: `Every peer reads all its replicas once in two weeks, in the --upkeep-hours of dfsd. It compares each
-block with its checksum, and replaces rotten and missing replicas with copies from other peers. start begins such a
-pass at once, at 64 MiB/s and without pauses.`,
-	}, start, newVerbCmd("status", admin.ScrubStatus, "the progress and the results of the scrub"),
-		newVerbCmd("pause", admin.ScrubPause, "stop until the next start, which continues there"))
+		Short: "verify and repair stored data",
+		Long: `Verify each stored block against its checksum, and replace corrupt or missing replicas from other
+peers.
+
+Every peer scrubs all its replicas once every two weeks, during dfsd's --upkeep-hours. "scrub start" begins a pass
+now, at 64 MiB/s and without pauses.`,
+	}, start, newVerbCmd("status", admin.ScrubStatus, "show the scrub's progress and results"),
+		newVerbCmd("pause", admin.ScrubPause, "pause the scrub; start resumes it"))
 }
 
 // awaitScrub waits until no peer scrubs any more and all possible repairs are done.

@@ -22,14 +22,14 @@ import (
 func (x *app) sharedCmd() *cobra.Command {
 	list := &cobra.Command{
 		Use:   "list",
-		Short: "the shared folders and their groups",
+		Short: "list shared folders and their groups",
 		Args:  cobra.NoArgs,
 		RunE:  x.WithPeer(x.listSharedFolders),
 	}
 
 	remove := &cobra.Command{
 		Use:   "remove DIR",
-		Short: "make a shared folder an ordinary one; its files stay",
+		Short: "stop sharing a folder, keeping its files",
 		Args:  cobra.ExactArgs(1),
 	}
 	remove.RunE = x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
@@ -44,7 +44,7 @@ func (x *app) sharedCmd() *cobra.Command {
 		})
 	})
 
-	group := &cobra.Command{Use: "shared", Short: "folders in which all members of a group may change everything"}
+	group := &cobra.Command{Use: "shared", Short: "manage folders that a group shares"}
 	return cli.Group(group, x.sharedAddCmd(), list, remove)
 }
 
@@ -52,17 +52,19 @@ func (x *app) sharedAddCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add DIR --group GROUP",
 		Short: "let a group read, write, rename and remove everything in a folder",
-		Long: `add gives the group the rights of the owner to everything in DIR, now and in the future. If the group
-cannot read some of the present files, add lists them, and changes nothing without --yes. Files with several names
-keep their rights. Repeat the command after an interruption, or to choose another group.`,
+		Long: `Make DIR a shared folder: give the group the owner's permissions on everything in it, now and in the
+future.
+
+If the group cannot read some existing files, add lists them and changes nothing without --yes. Hard-linked files keep
+their permissions. Run the command again after an interruption, or to change the group.`,
 		Example: "  dfsctl shared add /dfs/shared --group family",
 		Args:    cobra.ExactArgs(1),
 	}
 
 	var req admin.ShareAsk
-	group := c.Flags().String("group", "", "the name or number of a group of this machine")
+	group := c.Flags().String("group", "", "name or GID of a local group")
 	c.Flags().BoolVar(&req.Yes, "yes", false, "also share the files that are private now")
-	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "only say what would change")
+	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "only show what would change")
 
 	c.RunE = x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) (err error) {
 		req.GID, err = lookupGID(strings.TrimSpace(*group))

@@ -27,11 +27,11 @@ const statusWatchInterval = time.Second
 func (x *app) statusCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
-		Short: "the cluster's health and its peers; exit code 6 unless healthy",
+		Short: "show health and peers; exit code 6 unless healthy",
 		Args:  cobra.NoArgs,
 	}
 
-	watch := c.Flags().Bool("watch", false, "show it again every second")
+	watch := c.Flags().Bool("watch", false, "refresh every second")
 	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if !*watch {
 			return x.showStatus(c, client)

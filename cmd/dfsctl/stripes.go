@@ -19,9 +19,9 @@ import (
 func (x *app) layoutPlanCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "plan DIR LAYOUT",
-		Short: "the effects of a layout, without setting it",
-		Long: `plan compares the space that the files in DIR take now with the space that they would take with LAYOUT.
-It also shows how many peers may fail at the same time, and how much must be read to restore the data of a lost peer.`,
+		Short: "preview the effects of a layout",
+		Long: `Compare the space that the files in DIR use now with what they would use under LAYOUT. Also show how
+many peers may fail at once, and how much must be read to rebuild a lost peer's data.`,
 		Example: "  dfsctl layout plan ~/dfs/photos ec=4+2",
 		Args:    cobra.MinimumNArgs(2),
 	}
@@ -57,13 +57,12 @@ const convertPollInterval = 500 * time.Millisecond
 func (x *app) layoutConvertCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "convert DIR",
-		Short: "give existing files the copies or shards of a directory, now",
-		Long: `convert gives everything below DIR the same number of copies or shards as DIR, and converts the files at
-once, instead of an hour after the last write. It also packs small files into shared extents. With --wait the command
-returns when all files are converted.
+		Short: "convert existing files to a directory's replica or shard count now",
+		Long: `Give everything below DIR the replica or shard count of DIR, and convert the files now rather than
+an hour after their last write. Small files are also packed into shared extents.
 
-Existing files and directories keep their own policy, unit and commit setting. A file with a hard link outside DIR never
-becomes less safe. convert says how many differ from DIR for these reasons, and how to change them.`,
+Existing files and directories keep their own policy, unit and commit setting, and a file with a hard link outside DIR
+never becomes less safe. convert reports how many differ from DIR for these reasons, and how to change them.`,
 		Example: "  dfsctl layout set ~/dfs/photos ec=4+2\n  dfsctl layout convert --wait ~/dfs/photos",
 		Args:    cobra.ExactArgs(1),
 	}

@@ -20,23 +20,23 @@ import (
 func (x *app) tokenCmd() *cobra.Command {
 	create := &cobra.Command{
 		Use:   "create",
-		Short: "create a token with which a machine can join",
-		Long: `create prints a token with which one machine can join, or as many as --uses says. A machine that leaves
-again does not give its use back. --role says what these machines may do:
+		Short: "create a join token",
+		Long: `Print a token that lets one machine join the cluster, or as many as --uses allows. A use is not
+returned when a machine leaves.
 
+--role sets what these machines may do, and "dfsctl peer role" changes it later:
   admin    everything
-  user     read and write files, and run tasks, with the rights of the machine's users. Its root is nobody
-           on the drive. No administration.
-  reader   read files
-
-"dfsctl peer role" changes the role of a member.`,
-		Args: cobra.NoArgs,
+  user     read and write files and run tasks, with the permissions of the machine's users; its
+           root is mapped to nobody, and it cannot administer the cluster
+  reader   read files`,
+		Example: "  dfsctl token create --ttl 1h --role user",
+		Args:    cobra.NoArgs,
 	}
 
-	ttl := human.Duration.Flag(create.Flags(), "ttl", "24h", "how long it is valid")
+	ttl := human.Duration.Flag(create.Flags(), "ttl", "24h", "how long the token is valid")
 	uses := create.Flags().Int("uses", 1, "how many peers may join with it; 0 for any number")
 	role := human.Keyword.Flag(create.Flags(), "role", "",
-		"what these peers may do: admin, user or reader (default admin)")
+		"the peers' role: admin, user or reader (default admin)")
 	_ = create.RegisterFlagCompletionFunc("role", cobra.FixedCompletions(roleNames, cobra.ShellCompDirectiveNoFileComp))
 
 	create.RunE = func(c *cobra.Command, _ []string) error {
@@ -64,7 +64,7 @@ again does not give its use back. --role says what these machines may do:
 		return x.printResult(c, t, func(w io.Writer) { fmt.Fprintln(w, t.Text) })
 	}
 
-	list := &cobra.Command{Use: "list", Short: "the valid tokens", Args: cobra.NoArgs}
+	list := &cobra.Command{Use: "list", Short: "list the valid tokens", Args: cobra.NoArgs}
 	list.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		tokens, err := client.Tokens(c.Context())
 		if err != nil {
@@ -83,7 +83,7 @@ again does not give its use back. --role says what these machines may do:
 
 	revoke := &cobra.Command{
 		Use:   "revoke ID",
-		Short: "invalidate a token, so that no more peers join with it",
+		Short: "revoke a token, so that no more peers can join with it",
 		Args:  cobra.ExactArgs(1),
 	}
 	revoke.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
@@ -97,7 +97,7 @@ again does not give its use back. --role says what these machines may do:
 		return x.printResult(c, doc, func(w io.Writer) { fmt.Fprintf(w, "revoked %s\n", args[0]) })
 	})
 
-	return cli.Group(&cobra.Command{Use: "token", Short: "tokens with which peers join"}, create, list, revoke)
+	return cli.Group(&cobra.Command{Use: "token", Short: "manage join tokens"}, create, list, revoke)
 }
 
 func admittedMachines(uses int) string {

@@ -51,9 +51,9 @@ type topTask struct {
 func (x *app) topCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "top",
-		Short: "how busy and full the peers are, and the running tasks",
-		Long: `top shows how busy and full each peer is, and the running tasks, every two seconds until Ctrl-C. With
---json, or where the output is no terminal, it shows that once.`,
+		Short: "show load, disk usage and running tasks",
+		Long: `Show each peer's load and disk usage, and the running tasks, every two seconds until Ctrl-C. With
+--json or without a terminal, print them once.`,
 		Args: cobra.NoArgs,
 	}
 

@@ -46,15 +46,16 @@ func TestLsIsAliasOfList(t *testing.T) {
 	}
 }
 
-func TestNoArgumentsShowTenCommands(t *testing.T) {
+func TestNoArgumentsShowCommonCommands(t *testing.T) {
 	code, out := fakePeerGroup{}.runCtl(t, []string{}...)
 
 	lines := regexp.MustCompile(`(?m)^  dfsctl ([a-z]+(?: [a-z]+)?) `).FindAllStringSubmatch(out, -1)
-	if code != cli.Usage || len(lines) != 10 || !strings.Contains(out, "\nnext: dfsctl --help") {
+	if code != cli.Usage || len(lines) != 12 || !strings.Contains(out, "\nnext: dfsctl --help") {
 		t.Errorf("exit code %d: %s", code, out)
 	}
 	for _, line := range lines {
-		if c, _, _ := newRootCmd(&locate.Locator{}).Find(strings.Fields(line[1])); cli.SubcommandPath(c) != line[1] {
+		c, args, _ := newRootCmd(&locate.Locator{}).Find(strings.Fields(line[1]))
+		if c.HasSubCommands() || (len(args) > 0 && !strings.Contains(c.Use, "|"+args[0])) { // as in "wait durable"
 			t.Errorf("there is no dfsctl %s", line[1])
 		}
 	}
@@ -143,6 +144,8 @@ func TestCountFlagAcceptsThousandsSeparator(t *testing.T) {
 }
 
 func TestFlagsAcceptEverySpelling(t *testing.T) { clitest.Flags(t, newRootCmd(&locate.Locator{})) }
+
+func TestHelpIsShort(t *testing.T) { clitest.Help(t, newRootCmd(&locate.Locator{})) }
 
 func TestLayoutSpellingsAreNormalized(t *testing.T) {
 	for typed, want := range map[string]string{

@@ -16,10 +16,11 @@ import (
 func (x *app) sessionCmd() *cobra.Command {
 	list := &cobra.Command{
 		Use:   "list",
-		Short: "the daemons' sessions, with their locks and delegations",
-		Long: `list shows the session of each daemon: its beginning, how many file locks its programs have or wait for
-(LOCKS), and how many files and directories are delegated to its mount, which may change them alone (ALONE). A session
-ends with its daemon, or after the daemon has been silent for long. Then its locks and delegations are free.`,
+		Short: "list daemon sessions, with their locks and delegations",
+		Long: `List each daemon's session: its start time, the file locks that its programs hold or wait for
+(LOCKS), and the files and directories delegated to its mount for exclusive changes (ALONE).
+
+A session ends when its daemon exits or has long been silent, which releases its locks and delegations.`,
 		Args: cobra.NoArgs,
 	}
 
@@ -43,7 +44,7 @@ ends with its daemon, or after the daemon has been silent for long. Then its loc
 		})
 	})
 
-	return cli.Group(&cobra.Command{Use: "session", Short: "the sessions of running daemons"}, list,
+	return cli.Group(&cobra.Command{Use: "session", Short: "list and evict daemon sessions"}, list,
 		x.sessionEvictCmd())
 }
 
@@ -51,17 +52,16 @@ func (x *app) sessionEvictCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "evict ID",
 		Short: "end a session, which frees its locks and delegations at once",
-		Long: `evict ends the session of a daemon that is gone or does not answer, before it would expire. Programs that
-wait for its file locks get them, and all mounts can change the files that were delegated to it. The first characters of
-an ID are enough.
+		Long: `End the session of a dead or unresponsive daemon before it expires, which releases its file locks
+and delegations. A prefix of the ID is enough.
 
-A daemon that still runs, or comes back, begins a new session by itself, and its programs continue. But files that they
-had locked return errors until they are opened again, and unflushed writes under these locks are lost. So --yes is
-needed to end the session of a living peer.`,
+If the daemon is still running or comes back, it starts a new session and its programs continue. However, files that
+they had locked return errors until reopened, and unflushed writes under those locks are lost. Evicting an online
+peer's session therefore needs --yes.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: x.completeSessionIDs,
 	}
-	yes := c.Flags().Bool("yes", false, "end it even if its peer is alive")
+	yes := c.Flags().Bool("yes", false, "evict it even if its peer is online")
 	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		s, err := client.EvictSession(c.Context(), args[0], *yes)
 		if err != nil {
@@ -94,10 +94,11 @@ func (x *app) completeSessionIDs(c *cobra.Command, args []string, _ string) (ids
 func (x *app) lsofCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "lsof PATH",
-		Short: "which programs have a file open, on all machines",
-		Long: `lsof asks every peer which programs have the file or directory open in its mount. If a program has
-inherited an open file, lsof shows the program that opened it. It does not show working directories, or files that are
-only mapped into memory.`,
+		Short: "list the programs that have a file open",
+		Long: `List the programs on all peers that have a file or directory open.
+
+For an inherited file descriptor, lsof shows the program that opened it. It does not show working directories, or
+files that are only memory-mapped.`,
 		Args: cobra.ExactArgs(1),
 	}
 	c.RunE = x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {

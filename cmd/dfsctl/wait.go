@@ -19,22 +19,23 @@ import (
 func (x *app) waitCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "wait ready|healthy|durable PATH",
-		Short: "wait until this mount serves, the cluster is healthy, or a file is durable",
-		Long: `wait returns with exit code 0 when the state is reached, or with 5 when --timeout has passed.
+		Short: "wait for a ready mount, healthy cluster or durable file",
+		Long: `Wait until the given state is reached, or exit with code 5 after --timeout.
 
-  ready         this mount serves reads and writes
-  healthy       all members are alive, the number of voters is right, and all data is where its layout wants it
-  durable PATH  all data of PATH is synced on the peers, machines and zones that its layout asks for, and
-                unless that is one copy, its names are on two peers; a peer that is away does not lower the demand
+  ready         this mount serves reads and writes; also waits for a daemon that is starting
+  healthy       all members are online, the number of voters is right, and all data is placed as
+                its layout requires
+  durable PATH  all data of PATH is synced to the peers, machines and zones that its layout
+                requires and, unless that is one replica, its names are on two peers; an offline
+                peer does not lower the requirement
 
-durable misses the unsent changes of an absent machine, and may miss bytes in files that are open on another
-machine. So run it where you have written.
-
-ready also waits for a daemon that is just starting.`,
-		Args: cobra.RangeArgs(1, 2),
+Run "wait durable" on the machine that wrote the data. It cannot see an offline machine's unsent changes, and may miss
+data in files that are open on another machine.`,
+		Example: `  dfsctl wait durable ~/dfs/photos --timeout 10m`,
+		Args:    cobra.RangeArgs(1, 2),
 	}
 
-	timeout := human.Timeout.Flag(c.Flags(), "timeout", "60s", "how long to wait; 0 for ever")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "60s", "how long to wait; 0: forever")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		waitLimit, err := human.ParseDuration(*timeout)
 		if err != nil {

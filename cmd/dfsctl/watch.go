@@ -30,20 +30,22 @@ type watchChangesCommand struct {
 func (x *app) watchCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "watch PATH",
-		Short: "print the changes that any machine makes below PATH; Ctrl-C ends it",
-		Long: `watch prints a line for each change of PATH or below it: the log index, then create, change, rename,
-exchange or remove, and the path within the drive. With --json it prints one document a line. It shows only
-the names that you may list.
+		Short: "print changes below a path as they happen",
+		Long: `Print each change that any machine makes at or below PATH, until Ctrl-C. You see only names that you
+may list.
 
-With --from it begins at an earlier index. If events were missed, it says so and ends with exit code 7.`,
+A line has the log index, the operation (create, change, rename, exchange or remove) and the path within the drive.
+--json prints one document per line.
+
+--from starts at an earlier index. If events were missed, watch reports that and exits with code 7.`,
 		Args: cobra.ExactArgs(1),
 	}
 
 	var w watchChangesCommand
 	c.Flags().Uint64Var(&w.req.From, "from", 0, "from this index on (0: from now on)")
-	c.Flags().IntVar(&w.eventsLeft, "count", 0, "end after this many changes")
+	c.Flags().IntVar(&w.eventsLeft, "count", 0, "exit after this many changes")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "",
-		"end with exit code 5 when nothing has changed for this time")
+		"exit with code 5 if nothing changes for this time")
 
 	c.RunE = x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) (err error) {
 		if w.eventsLeft < 0 {

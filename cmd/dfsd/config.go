@@ -23,10 +23,12 @@ import (
 func configCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "config [NAME]",
-		Short: "show or change the settings of the peer on this machine",
-		Long: `config shows each setting with its value and its source, and stored values that are not in effect yet.
-The flags and variables are those of the running peer. The value of on-event is shown only if you name it, because it
-may contain a secret. "dfsd up --help" explains the settings.`,
+		Short: "show or change this peer's settings",
+		Long: `Show each setting with its value and source, and any stored values that are not yet in effect. "dfsd
+up --help" explains the settings.
+
+The flags and variables shown are those of the running peer. Because on-event may contain a secret, its value is shown
+only if you name it.`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 1 || (len(args) == 1 && slices.Contains([]string{"list", "ls", "show", "get"}, args[0])) {
 				return cli.Hint(fault.New("config", fault.Invalid, "there is no command %q", args[0]),
@@ -37,7 +39,7 @@ may contain a secret. "dfsd up --help" explains the settings.`,
 		RunE: showConfig,
 	}
 	c.PersistentFlags().String("data", "", "the peer's data directory (default: the user's)")
-	c.Flags().Bool("json", false, "as JSON")
+	c.Flags().Bool("json", false, "print JSON")
 	c.AddCommand(configSetCommand(), configUnsetCommand())
 	return c
 }

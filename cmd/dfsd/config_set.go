@@ -27,13 +27,15 @@ import (
 func configSetCommand() *cobra.Command {
 	return withTaskFlags(&cobra.Command{
 		Use:   "set NAME VALUE [NAME VALUE]...",
-		Short: "check and store settings, and reload the peer",
-		Long: `set stores the values and reloads the peer, so programs keep running. If the peer refuses one of them,
-all old values stay. A stopped peer gets the values at its next start. The settings mount, no-mount and allow-other need
-a restart, and so do all settings on Windows. task-cpus and task-memory need neither.
+		Short: "validate and store settings, and reload the peer",
+		Long: `Store settings and reload the peer, without interrupting programs that use the drive. If the peer
+rejects one value, all old values stay.
 
-Tasks keep running too, except for name, map-user, map-group and the other settings of the control plane. Then set lets
-this machine's tasks finish first. Without a terminal or --wait, it stores nothing instead, and exits with code 7.
+A stopped peer applies the values at its next start. mount, no-mount and allow-other need a restart, as do all
+settings on Windows. task-cpus and task-memory need neither a restart nor a reload.
+
+Tasks keep running unless you change name, map-user, map-group or another control plane setting. In that case set lets
+this machine's tasks finish first; without a terminal or --wait, it stores nothing and exits with code 7.
 
 NAME=VALUE works too. Repeat disk, map-user or map-group to give several values. "on-event -" reads the value from
 standard input.`,
@@ -62,7 +64,7 @@ const hookBytesMax = 4096 // bytes of a hook on standard input
 func configUnsetCommand() *cobra.Command {
 	return withTaskFlags(&cobra.Command{
 		Use:   "unset NAME...",
-		Short: "return settings to their defaults, and reload the peer",
+		Short: "reset settings to their defaults, and reload the peer",
 		Args:  cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, names []string) error {
 			return changeConfig(c, peerconf.SettingsChange{Unset: names})

@@ -50,30 +50,33 @@ const (
 func devCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "dev",
-		Short: "run a whole cluster on this machine, to try dfs",
-		Long: `dev starts a cluster of several peers on this machine and runs until Ctrl-C. Each peer has its own
-directory: DIR/1/data for its data, DIR/1/log for its log and DIR/1/mnt for its mount. If a peer ends, the others
-continue; "dfsd up --data DIR/2/data" starts it again. Ctrl-C unmounts everything, then stops all peers in DIR. The data
-stays, so that the same command starts the same cluster again. It tells how to start a peer that needs a passphrase.
+		Short: "run a trial cluster on this machine",
+		Long: `Run a cluster of several peers on this machine until Ctrl-C, and print a link to its dashboard.
 
-If FUSE is missing or forbidden, dev says so and starts the peers without mounts; "dfsctl file" then stores and reads
-files. It decides that anew at each start. It also serves the dashboard, and prints its link.`,
-		Args: cobra.NoArgs,
+Peer 1 keeps its data in DIR/1/data, logs to DIR/1/log and mounts the drive at DIR/1/mnt. If one peer exits, the
+others continue, and a command such as "dfsd up --data DIR/2/data" restarts it. Ctrl-C unmounts everything and stops
+all peers in DIR. The data stays, so the same command restarts the same cluster. If a peer needs a passphrase, dev
+explains how to start it.
+
+dev checks for FUSE at each start. If FUSE is missing or forbidden, the peers run without mounts; use "dfsctl file" to
+store and read files.`,
+		Example: "  dfsd dev --peers 3 --dir run",
+		Args:    cobra.NoArgs,
 	}
 
 	c.Flags().SetNormalizeFunc(human.FlagName)
 	peerCount := c.Flags().Int("peers", 3, "number of peers")
 	dir := peerconf.PathFlag(c.Flags(), "dir", "run", "directory for data, logs and mounts")
-	copies := c.Flags().Int("copies", 0, "copies of each file (0: as many as peers, at most 2)")
+	copies := c.Flags().Int("copies", 0, "a new cluster's replica count (0: one per peer, at most 2)")
 	noMount := c.Flags().Bool("no-mount", false, "mount nothing")
 	weakerSandbox := c.Flags().Bool("weaker-sandbox", false,
-		"run the programs of tasks even without control groups or Landlock; the peers remember it")
+		"run tasks even without cgroups or Landlock; the peers remember this")
 	fileManagers := c.Flags().Bool("file-managers", false,
-		"let open windows follow the other mounts: sets inotify to watched where it works and is not set")
+		"show other mounts' changes in file managers: set inotify to watched if it works and is unset")
 	trustOwnTasks := c.Flags().Bool("trust-own-tasks", false,
-		"until dev ends, run your own tasks of dfsctl with as much of the sandbox as Linux allows here, even none")
+		"until dev exits, run your own dfsctl tasks with whatever sandboxing Linux allows here, even none")
 	sample := c.Flags().Bool("sample", false,
-		"give a new drive the folder blocks, with a small file that is spread over the peers block by block")
+		"add the directory \"blocks\" to a new drive, with a small file spread over the peers block by block")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if *peerCount < 1 || *peerCount > devPeersMax {

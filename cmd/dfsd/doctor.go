@@ -58,16 +58,17 @@ func formatFinding(format string, args []any) string { return fault.Text(fmt.Err
 func doctorCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "doctor",
-		Short: "check this machine for problems, and say how to fix them",
-		Long: `doctor checks what a peer needs on this machine: FUSE, free ports, disk space, memory, the clock, and a
-sandbox for the programs of tasks. It also finds mounts that earlier peers left behind. If the peer runs, it compares
-the time, and the names and numbers of users and groups, with the other peers. It changes nothing. Give it the same
-flags as "dfsd up". The exit code is 6 if it finds a problem.`,
+		Short: "check this machine for problems, and suggest fixes",
+		Long: `Check what a peer needs on this machine: FUSE, free ports, disk space, memory, the clock and the
+task sandbox. Pass the same flags as to "dfsd up".
+
+doctor also finds stale mounts of earlier peers. If the peer is running, it compares the time, user and group names,
+UIDs and GIDs with the other peers. It changes nothing, and exits with code 6 if it finds a problem.`,
 		Args: cobra.NoArgs,
 	}
 
 	peerconf.AddFlags(c.Flags())
-	asJSON := c.Flags().Bool("json", false, "as JSON")
+	asJSON := c.Flags().Bool("json", false, "print JSON")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		results, err := diagnose(c)

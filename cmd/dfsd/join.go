@@ -22,19 +22,14 @@ const lineMax = 4 << 10 // bytes of a token or a passphrase
 func joinCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "join [TOKEN|-]",
-		Short: "join a cluster with a token, then do as up",
-		Long: `join makes this machine a peer of the cluster that TOKEN comes from ("dfsctl token create" there), then
-does as up. "join -" reads the token from standard input, where no other user of this machine can see it. Without
-TOKEN, join lists the clusters that announce themselves on the local network, and asks for a token of one.
+		Short: "join a cluster with a token, and start the peer",
+		Long: `Join the cluster that issued TOKEN ("dfsctl token create"), and run the peer as "dfsd up" does.
 
-Files belong to UIDs and GIDs. So join compares the accounts that can use this peer with those of the drive, after
-applying --map-user and --map-group. If an account has somebody else's ID, join asks on a terminal whether the two are
-one person, and maps the ID accordingly. Without a terminal, or if the given mapping is the cause, it refuses and prints
-the commands that work. With --map-user off, the machine joins as it is.
-
-If this machine is a member of that cluster already, join only gives its peer the addresses in the token. That helps
-when the other machines have got new addresses. A peer that runs goes on running, and join returns.`,
-		Args: cobra.MaximumNArgs(1),
+"join -" reads the token from standard input, which hides it from other local users. Without TOKEN, join lists the
+clusters on the local network and asks for a token.`,
+		Example:     `  dfsd join TOKEN --mount ~/dfs`,
+		Annotations: cli.Topics(joinTopics),
+		Args:        cobra.MaximumNArgs(1),
 	}
 	peerconf.AddFlags(c.Flags())
 	addUnlockFlag(c)
@@ -116,3 +111,15 @@ func clusterConflictError(dataDir, token string) error {
 	}
 	return fault.New("join", fault.Conflict, "%s belongs to a member of cluster %s already", dataDir, name)
 }
+
+var joinTopics = []cli.Topic{{
+	Name:  "joining",
+	Title: "ID mapping, and joining again",
+	Text: `Because files belong to UIDs and GIDs, join compares the accounts that can use this peer with those on the
+drive, after applying --map-user and --map-group. If an account has somebody else's ID, join asks whether the two are
+the same person, and maps the ID accordingly. Without a terminal, or if your mapping causes the conflict, it refuses
+and prints commands that work. --map-user off joins without a mapping.
+
+If this machine is already a member, join only passes the token's addresses to its peer, which helps after the other
+machines' addresses have changed. If the peer is running, it keeps running and join returns.`,
+}}

@@ -22,26 +22,26 @@ func leaveCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "leave",
 		Short: "remove this peer from its cluster, and stop it",
-		Long: `leave removes the running peer from its cluster and stops it. First, the data of this peer is copied
-to other peers, and they read all their copies of it and heal bad ones. During that time the drive is read-only on this
-machine. The command shows the progress, and returns when the peer has stopped.
+		Long: `Remove the running peer from its cluster and stop it, after copying its data to other peers.
 
-The peer stays a member, and the drive becomes writable again, if leaving would lose data or if nothing could be copied
-for a minute. The data directory is not deleted. Delete it, or use --put-aside, before this machine joins again.
+The other peers verify all their replicas of that data and repair bad ones. Meanwhile the drive is read-only on this
+machine, and leave shows the progress until the peer has stopped. If leaving would lose data, or nothing could be
+copied for a minute, the peer stays a member and the drive becomes writable again. The data directory is kept: delete
+it, or use --put-aside, before this machine joins again.
 
-leave asks first if fewer copies would remain than the layouts ask for, if a scheduled backup would stop, or if other
-peers reach each other only through this one. It names all these reasons at once. Without a terminal, it needs --yes.
+leave asks for confirmation, listing all reasons, if fewer replicas would remain than the layouts require, a scheduled
+backup would stop, or other peers reach each other only through this one. Without a terminal, it then needs --yes.
 
---put-aside is for a drive that is over: its other machines are lost, or have removed this one. It needs none of them,
-and deletes nothing. It stops the peer, moves its data and settings to old-drives/ in the data directory, and names
-the files that were never sent. "dfsd salvage" copies them out. The machine can then join another drive.`,
+Use --put-aside if the other machines are lost or have removed this one. It needs none of them and deletes nothing: it
+stops the peer, moves its data and settings to old-drives/ in the data directory, and lists the files that were never
+sent. "dfsd salvage" copies them out. The machine can then join another drive.`,
 		Args: cobra.NoArgs,
 	}
 
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
 	yes := c.Flags().Bool("yes", false,
-		"accept fewer copies, a stopped backup and peers that are cut off; confirm --put-aside")
-	aside := c.Flags().Bool("put-aside", false, "leave a drive that is over, and keep this machine's data")
+		"accept fewer replicas, a stopped backup and disconnected peers; confirm --put-aside")
+	aside := c.Flags().Bool("put-aside", false, "leave without the other peers, and keep this machine's data")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		dataDir, err := peerconf.ExistingData(c.Flags(), os.LookupEnv)

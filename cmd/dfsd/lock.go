@@ -23,18 +23,17 @@ func lockCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "lock",
 		Short: "protect this peer's private key with a passphrase or a key file",
-		Long: `lock encrypts the peer's private key and the cluster's secret in DATA/identity. Whoever has the disk then
-also needs the passphrase to read anything on it. From then on, "dfsd up --unlock" asks for the passphrase, and a
-service does not start by itself.
+		Long: `Encrypt the peer's private key and the cluster secret in DATA/identity, so that its disk cannot be
+read without a passphrase. You must then start the peer with "dfsd up --unlock", and a service no longer starts by
+itself.
 
-With --unlock-file, the bytes of a file open the key instead, and "dfsd up" finds the file by itself. Both can be set;
-then each of them opens it. Run lock again to change one of them. --only takes the other one away, and --remove both.
+With --unlock-file, a key file unlocks the key instead, and "dfsd up" finds that file automatically. If both are set,
+either one works. Run lock again to change one of them; --only removes the other, and --remove removes both. Stop the
+peer before the first lock and before --remove.
 
-Without a terminal, lock reads all of standard input. The last line is the new passphrase, and a line before it the
-present one, which may be left out if the key file opens the key. With --unlock-file and --remove, the only line is the
-present passphrase.
-
-The peer must be stopped when its key is locked for the first time, and for --remove.`,
+Without a terminal, lock reads all of standard input. The last line is the new passphrase. The line before it is the
+current one, which is optional if the key file unlocks the key. With --unlock-file or --remove, the only line is the
+current passphrase.`,
 		Example: "  dfsd lock\n  dfsd lock --unlock-file /media/stick/dfs.key\n  dfsd lock --remove\n" +
 			`  printf '%s\n' "$PRESENT" "$NEW" | dfsd lock`,
 		Args: cobra.NoArgs,
@@ -42,8 +41,8 @@ The peer must be stopped when its key is locked for the first time, and for --re
 
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
 	file := c.Flags().String("unlock-file", "", "set this key file, instead of a passphrase")
-	only := c.Flags().Bool("only", false, "nothing else opens the key any more")
-	remove := c.Flags().Bool("remove", false, "store the private key without a lock again")
+	only := c.Flags().Bool("only", false, "remove the other way to unlock the key")
+	remove := c.Flags().Bool("remove", false, "store the private key unlocked again")
 	c.MarkFlagsMutuallyExclusive("remove", "only")
 	c.MarkFlagsMutuallyExclusive("remove", "unlock-file")
 

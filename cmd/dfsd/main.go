@@ -41,22 +41,22 @@ func main() {
 func rootCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "dfsd",
-		Short: "one drive made of many machines: the daemon for each machine",
-		Long: `dfsd makes this machine a peer of a dfs cluster.
+		Short: "run this machine as a peer of a dfs cluster",
+		Long: `Run this machine as a peer of a dfs cluster. Use dfsctl to work with a running peer.
 
-  dfsd setup                        answer a few questions, and get a drive that starts with the machine
-  dfsd up --mount ~/dfs             create a cluster, or start this peer again
-  dfsd join TOKEN --mount ~/dfs     join a cluster that another machine created
-  dfsd dev --peers 3 --dir run      run a whole cluster on this machine, to try dfs
-
-Each setting is taken from the first of these places that has it: the flags, the DFS_* environment variables, dfsd.toml
-in the data directory, the flags of the last start. Use dfsctl to work with a running peer.`,
+Settings come from flags, DFS_* environment variables, dfsd.toml in the data directory and the flags of the last
+start, in that order of precedence.`,
+		Example: `  dfsd setup                        # guided setup, as a service
+  dfsd up --mount ~/dfs             # create a cluster, or start this peer
+  dfsd join TOKEN --mount ~/dfs     # join an existing cluster
+  dfsd dev --peers 3 --dir run      # try dfs on one machine`,
 	}
 	c.CompletionOptions.DisableDefaultCmd = true
 	setupCommand := setup.Command(ownUnit().Service, setupDataDir, explainMissingTasks)
 	cli.AddSection(c, "This machine's peer", setupCommand, upCommand(), joinCommand(),
 		lockCommand(), leaveCommand(), stopCommand(), reloadCommand(), configCommand(), serviceCommand())
-	cli.AddSection(c, "Help", devCommand(), doctorCommand(), salvageCommand(), cli.VersionCommand())
+	cli.AddSection(c, "Troubleshooting", doctorCommand(), salvageCommand())
+	c.AddCommand(devCommand(), cli.VersionCommand())
 	c.AddCommand(supervisor.ReloadCheckCommands()...)
 	return cli.Group(c, serveCommand(), guardCommand(), echoCommand(), supervisor.BackupCommand())
 }

@@ -42,13 +42,14 @@ func mountHelperCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   mountHelperName + " dfs|DATA DIR",
 		Short: "mount the drive of this machine's peer; mount -t dfs calls it",
-		Long: `mount.dfs starts the peer of this machine if it does not run, and returns when its drive is mounted at
-DIR. mount(8) calls it for "mount -t dfs dfs /dfs" and for a line in /etc/fstab:
+		Long: `Start this machine's peer unless it is running, and wait until its drive is mounted at DIR.
+
+mount(8) calls mount.dfs for "mount -t dfs dfs /dfs", and for this line in /etc/fstab:
 
   dfs  /dfs  dfs  _netdev,nofail  0  0
 
-The first word is "dfs", or the data directory of a peer. The options are settings of "dfsd up", such as
-when-cut-off=wait. The peer must exist already: create it with "dfsd service install", "dfsd up" or "dfsd join".`,
+The first field is "dfs" or a peer's data directory. The options are settings of "dfsd up", such as when-cut-off=wait.
+The peer must already exist: create it with "dfsd service install", "dfsd up" or "dfsd join".`,
 		Args: cobra.ExactArgs(2),
 	}
 

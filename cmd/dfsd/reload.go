@@ -12,19 +12,19 @@ import (
 func reloadCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "reload",
-		Short: "start the installed version with the current settings, while programs keep running",
-		Long: `reload replaces the daemon of the running peer, and keeps its mount. Programs see a pause and no error,
-and keep their locks. Before Linux 6.9, calls that wait for a lock fail.
+		Short: "apply an update or new settings without unmounting",
+		Long: `Replace the running peer's daemon with the installed version and the current settings, without
+unmounting. Programs see a pause but no error, and keep their locks.
 
-Tasks on this machine go on, unless the programs, the peer's name or settings of the control plane have changed. Then
-reload names the tasks, and lets them finish first. Without a terminal or --wait, it changes nothing instead, and exits
-with code 7. --now restarts the tasks. They get four seconds to end, or their --grace, up to a minute.
+Before Linux 6.9, calls that are waiting for a lock fail.
 
-If the reload is refused, the peer runs on as before. The exit code is 4 if only a restart can do the job: on Windows,
-and for another mount point.
+Tasks on this machine keep running unless the dfs programs, the peer's name or control plane settings have changed. In
+that case reload lists the tasks and lets them finish first; without a terminal or --wait, it changes nothing and
+exits with code 7. --now restarts the tasks, giving them four seconds to exit, or their --grace up to a minute.
 
-An update is refused with exit code 2 while the cluster's format level is below that of the last release. Then end the
-programs that use the drive, stop all peers, update them, and start them.`,
+If the reload is refused, the peer keeps running as before. Exit code 4 means that a restart is needed, as on Windows
+or for a new mount point. Exit code 2 refuses an update because the cluster's format level is below that of the last
+release: close the programs that use the drive, then stop, update and start all peers.`,
 		Args: cobra.NoArgs,
 	}
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")

@@ -23,15 +23,17 @@ import (
 func salvageCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "salvage DATA... --to DIR",
-		Short: "copy the files out of the data directories of a cluster that does not start",
-		Long: `salvage copies every file that can still be had from the data directories of stopped peers into DIR. Name
-all the directories that you have, damaged ones too: each fills the gaps of the others. It writes nothing to them.
-It finds the further disks of a peer by itself; name a disk too if it is mounted elsewhere now. If the data
-directory is lost, name the further disks and the data directory of any other member. A single peer needs a saved copy
-of its identity/ instead: each disk has a recent checkpoint.
+		Short: "copy files out of the data directories of a cluster that does not start",
+		Long: `Copy every recoverable file from the data directories of stopped peers into DIR, without modifying
+those directories.
 
-A file with lost bytes is saved as NAME.partial, with zeros in their place. salvage lists what is missing, and saves
-that list in DIR. The exit code is then 6.`,
+List all the directories that you have, including damaged ones, because each fills gaps in the others. salvage finds a
+peer's additional disks itself, so list a disk only if its mount point has changed. If a data directory is lost, list
+its additional disks and any other member's data directory. A single-peer cluster needs a saved copy of identity/
+instead, since each disk holds a recent checkpoint.
+
+A partly lost file is saved as NAME.partial, with zeros for the missing data. If anything is missing, salvage lists
+it, saves the list in DIR, and exits with code 6.`,
 		Example: "  dfsd salvage /mnt/disk-a/dfs /mnt/disk-b/dfs --to ~/saved\n" +
 			"  dfsd salvage /mnt/disk-b /mnt/disk-c /media/stick/identity --to ~/saved\n" +
 			"  dfsd salvage /mnt/disk-a/dfs --unlock --only /photos --to ~/photos",
@@ -43,10 +45,10 @@ that list in DIR. The exit code is then 6.`,
 	only := flags.String("only", "", "copy only this directory of the drive, such as /photos")
 	metadataFrom := peerconf.PathFlag(flags, "metadata-from", "",
 		"use only the metadata of this DATA, or of a directory in its aside/")
-	mayPrompt := flags.Bool("unlock", false, "ask for the passphrase of each locked identity; an empty one skips it")
-	keyFiles := flags.StringArray("unlock-file", nil, "a key file of locked identities; may be repeated")
+	mayPrompt := flags.Bool("unlock", false, "prompt for each locked identity's passphrase; an empty one skips it")
+	keyFiles := flags.StringArray("unlock-file", nil, "key file for locked identities; repeatable")
 	trash := flags.Bool("trash", false, "also copy the files of the trash, into dfs-salvage.trash")
-	asJSON := flags.Bool("json", false, "as JSON")
+	asJSON := flags.Bool("json", false, "print JSON")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *to == "" {

@@ -27,18 +27,13 @@ import (
 func serviceCommand() *cobra.Command {
 	install := &cobra.Command{
 		Use:   "install [TOKEN|-]",
-		Short: "run this peer as a service, now and whenever the machine starts",
-		Long: `install creates a service for the peer and starts it. With a token, the peer joins the cluster of that
-token; "-" reads the token from standard input. Without a token, install uses the peer in the data directory, or creates
-a new cluster if there is none. It takes the same flags as "dfsd up". A running service is reloaded if possible.
+		Short: "install and start the service, which also starts at boot",
+		Long: `Install the peer as a service and start it, or reload a running service if possible. The flags
+are those of "dfsd up".
 
-On Linux, services need systemd. If root runs install, the service belongs to the machine, and its data is in
-/var/lib/dfs unless --data names another directory. Otherwise the service belongs to the user and runs while that user
-is logged in. To keep it running after logout, type "loginctl enable-linger" once. Later commands use the service's
-data directory by default.
-
-On Windows, install needs an administrator's prompt. The data is in ProgramData\dfs, and the firewall is opened for
-dfsd.`,
+With a token, the peer joins that token's cluster; "-" reads the token from standard input. Otherwise install uses the
+peer in the data directory, or creates a new cluster.`,
+		Annotations: cli.Topics(installTopics),
 		Example: `  sudo dfsd service install --mount /dfs
   sudo dfsd service install TOKEN --mount /dfs`,
 		Args: cobra.MaximumNArgs(1),
@@ -66,10 +61,10 @@ dfsd.`,
 		Use:   "status",
 		Short: "show whether the service is installed and running",
 		Args:  cobra.NoArgs,
-		Long: `status shows whether the service is installed and running. The exit code is 3 if it is not installed, and
-6 if it is not running.`,
+		Long: `Show whether the service is installed and running. Exit code 3 means not installed, and 6 not
+running.`,
 	}
-	asJSON := status.Flags().Bool("json", false, "as JSON")
+	asJSON := status.Flags().Bool("json", false, "print JSON")
 	status.RunE = func(c *cobra.Command, _ []string) error { return serviceStatus(c, *asJSON) }
 
 	unit := &cobra.Command{
@@ -95,7 +90,7 @@ dfsd.`,
 		return err
 	}
 
-	return cli.Group(&cobra.Command{Use: "service", Short: "run this peer as a service of the machine or the user"},
+	return cli.Group(&cobra.Command{Use: "service", Short: "run this peer as a system or user service"},
 		install, remove, status, unit, sleepScriptCommand(), awaitOthersCommand())
 }
 
@@ -104,9 +99,9 @@ const installSleepScript = "dfsd service sleep-script | sudo install -D /dev/std
 func sleepScriptCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "sleep-script",
-		Short: "print the script that makes NetworkManager wait before a suspension",
-		Long: `sleep-script prints a script for NetworkManager. Before a suspension, it keeps the network up until all
-peers of this machine have saved their files and handed their vote over. The packages install it.`,
+		Short: "print the script that makes NetworkManager wait before suspend",
+		Long: `Print a NetworkManager script that keeps the network up before suspend, until this machine's peers
+have saved their files and handed over their votes. The packages install it for you.`,
 		Example: "  " + installSleepScript,
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -215,3 +210,14 @@ func prepareService(c *cobra.Command, dataDir, token, main string) (undo func() 
 		return false
 	}, peerconf.RememberFlags(dataDir, remembered)
 }
+
+var installTopics = []cli.Topic{{
+	Name:  "services",
+	Title: "system, user and Windows services",
+	Text: `On Linux, services need systemd. As root, install creates a system service, with its data in /var/lib/dfs
+unless you pass --data. For other users it creates a user service, which stops at logout unless you run "loginctl
+enable-linger" once. Later commands default to the service's data directory.
+
+On Windows, run install from an administrator's prompt. It keeps the data in ProgramData\dfs and opens the firewall
+for dfsd.`,
+}}

@@ -10,3 +10,5 @@ func TestFlagsAndSettingsAcceptEverySpelling(t *testing.T) {
 	clitest.Flags(t, rootCommand())
 	clitest.Settings(t)
 }
+
+func TestHelpIsShort(t *testing.T) { clitest.Help(t, rootCommand()) }

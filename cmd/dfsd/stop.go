@@ -24,11 +24,12 @@ func stopCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "stop",
 		Short: "stop the peer on this machine",
-		Long: `stop ends the running peer, like Ctrl-C in its terminal. It returns when all data is written and the
-drive is unmounted. The peer remains a member of its cluster. "dfsd up" starts it again.
+		Long: `Stop the running peer and unmount the drive, as Ctrl-C in its terminal does. The peer remains a
+member, and "dfsd up" starts it again.
 
-If closed files cannot be sent in time, stop says how many bytes stay on this machine, and the next start sends them.
-stop fails if writes are lost, such as those to a file that was still open while the other peers were out of reach.`,
+stop waits for buffered writes. If closed files cannot be sent in time, it reports how many bytes remain on this
+machine, and the next start sends them. It fails if writes are lost, such as those to a file that was still open while
+the other peers were unreachable.`,
 		Args: cobra.NoArgs,
 	}
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")

@@ -32,10 +32,15 @@ import (
 func upCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "up",
-		Short: "create a cluster, or start this peer again",
-		Long: `up starts the peer in the data directory. If the directory is empty, up creates a new cluster with one
-peer. It runs in the foreground and logs to standard error. Ctrl-C, SIGTERM or closing the terminal stops it; before it
-ends, it writes all data and unmounts the drive. The peer remains a member of its cluster until "dfsd leave".`,
+		Short: "create a cluster, or start an existing peer",
+		Long: `Start the peer in the data directory, or create a new cluster if that directory is empty. The peer
+runs in the foreground and logs to standard error.
+
+Ctrl-C, SIGTERM or closing the terminal stops the peer and unmounts the drive. Closed files that cannot be sent in
+time are sent at the next start, but writes to files that are still open may be lost. The peer remains a member until
+"dfsd leave".`,
+		Example: `  dfsd up --mount ~/dfs
+  dfsd up    # reuse the flags of the last start`,
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) > 0 && strings.HasPrefix(strings.ToLower(args[0]), "dfs1") {
 				return cli.Hint(fault.New("up", fault.Invalid, "a token is for join"), "dfsd join TOKEN --mount ~/dfs")
@@ -56,7 +61,7 @@ ends, it writes all data and unmounts the drive. The peer remains a member of it
 
 // addUnlockFlag adds --unlock. Unlike other flags, it is not remembered for the next start.
 func addUnlockFlag(c *cobra.Command) {
-	c.Flags().Bool("unlock", false, "ask for the passphrase of the peer's private key; a new peer gets one")
+	c.Flags().Bool("unlock", false, "prompt for the private key's passphrase, or set one for a new peer")
 }
 
 // wantsUnlockPrompt reports whether --unlock or its variable is given.

@@ -1,4 +1,4 @@
-// Command dfsplane is the control plane beside dfsd. It is also called the sidecar. It starts users' programs, because
+// Command dfsplane is run a peer's control plane. It is also called the sidecar. It starts users' programs, because
 // the daemon could deadlock with its own mount if it started them.
 //
 // `dfsd up` starts it, and restarts it when it ends. It serves GET /health and the requests of package sched/control on
@@ -59,18 +59,19 @@ func rootCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "dfsplane",
 		Short: "the control plane beside dfsd",
-		Long: `dfsplane is started by "dfsd up" and runs beside the daemon, in a process of its own. It serves shared
-memory, queues, semaphores, resources and simulated memories on DATA/plane.sock; dfsctl kv|queue|sem|bank|mem|deadlock
-use it. It also runs those tasks of "dfsctl run" that the cluster has given to this machine.`,
+		Long: `Run a peer's control plane. "dfsd up" starts dfsplane as a separate process alongside the daemon.
+
+It serves the key-value store, queues, semaphores, resources and simulated memories on DATA/plane.sock, for dfsctl
+kv|queue|sem|bank|mem|deadlock. It also runs the tasks that the cluster assigns to this machine.`,
 		Args: cobra.NoArgs,
 	}
 
 	c.CompletionOptions.DisableDefaultCmd = true
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
 	listen := c.Flags().String("listen", "127.0.0.1:9000", "HOST:PORT of the JSON protocol, or off")
-	allowWithoutToken := c.Flags().Bool("open", false, "let whoever reaches that port in without a token")
+	allowWithoutToken := c.Flags().Bool("open", false, "accept clients on that port without a token")
 	weakerSandbox := c.PersistentFlags().Bool("weaker-sandbox", false,
-		"run commands also if a layer of their sandbox is missing")
+		"run commands even if a sandbox layer is missing")
 	users := c.Flags().String("map-user", "", "as for dfsd up")
 	groups := c.Flags().String("map-group", "", "as for dfsd up")
 	taskGroup := c.Flags().String("task-group", "", "as for dfsd up")
@@ -79,8 +80,8 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 	var paths peerconf.Config
 	c.Flags().StringVar(&paths.TaskPaths, "task-paths", "", "as for dfsd up")
 	c.Flags().StringVar(&paths.Mount, "mount", "", "the peer's mount point, which --task-paths must not overlap")
-	c.Flags().StringVar(&paths.UnlockFile, "unlock-file", "", "the peer's unlock file, likewise")
-	supervised := c.Flags().Bool("supervised", false, "end when standard input does")
+	c.Flags().StringVar(&paths.UnlockFile, "unlock-file", "", "the peer's key file, which --task-paths must not cover")
+	supervised := c.Flags().Bool("supervised", false, "exit when standard input closes")
 	locked := c.Flags().Bool("locked", false, "read the key of the peer's locked identity from standard input")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {

@@ -32,8 +32,8 @@ type flagInfo struct {
 // commandsHead is the beginning of the page. A single quote stands for a back quote.
 const commandsHead = `# Commands
 
-There are three programs: 'dfsd' runs a peer, 'dfsctl' asks and changes a cluster, and 'dfsplane' is the control
-plane, which 'dfsd up' starts. '--help' behind a command prints what this page says of it.
+There are three programs: 'dfsd' runs a peer, 'dfsctl' manages a cluster, and 'dfsplane' is the control plane, which
+'dfsd up' starts. This page collects their '--help' texts and help topics.
 
 <!-- "make docs" writes this page from the programs. Change their help texts instead. -->
 
@@ -46,8 +46,8 @@ All three programs use these. An error is one line, followed by one next step.
 `
 
 const codesTail = `
-'dfsctl run' and 'dfsctl task wait' end with the exit code of the task. 'dfsctl sem wait' and 'dfsctl queue receive'
-end with the exit code of their command, or with 128 + N if signal N has killed the command.
+'dfsctl run' and 'dfsctl task wait' exit with the task's exit code. 'dfsctl sem wait' and 'dfsctl queue receive'
+exit with their command's exit code, or with 128 + N if signal N killed it.
 `
 
 func withBackquotes(s string) string { return strings.ReplaceAll(s, "'", "`") }

@@ -24,53 +24,34 @@ import (
 func (x *commands) restoreCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore PATH",
-		Short: "get a removed or changed file or folder back",
-		Long: `restore brings back a file or a folder. If PATH is missing, restore takes it from the trash, or
-else from the newest snapshot that has it. If PATH is a file, restore shows its versions and asks you to choose
-one. If PATH is a folder, restore shows its last changes and asks you for one of them, or for a time. If you
-choose a removal, only the missing files come back.
+		Short: "restore a removed or changed file or directory",
+		Long: `Restore a removed or changed file or directory from the trash or a snapshot.
 
-Without a terminal, restore cannot ask. Then use --at or --id, or undo a removal with dfsctl trash restore.
+If PATH is missing, it comes from the trash, or else from the newest snapshot that has it. For an existing file,
+restore lists the versions and asks you to choose. For a directory, it lists the latest changes and asks for one of
+them or for a time; choosing a removal restores only the missing files. Without a terminal, use --at, --id or "dfsctl
+trash restore".
 
-With --at, a folder gets back the files that were changed or removed since that time. restore asks before it does
-this. Files that were created later stay. If the whole folder is missing, its git repositories and databases come
-back too. Each of them is taken from a single moment.
+With --at, a directory gets back the files that were changed or removed since that time, after you confirm. Files
+created later stay. If the whole directory is missing, its git repositories and databases are restored too, each from
+a single point in time.
 
-restore destroys nothing. A file that it replaces becomes a version. The replaced file stays as
-NAME.before-restore if the trash is off, if the drive is nearly full, or if the file had another name at the
-chosen time. In each case restore prints how to undo it.
+Times are local, such as "two hours ago", 14:30, "yesterday 5pm", "28 Dec", 28.12.2026 or "2026-12-28 14:30:05". A
+day, minute or second means its end, but a time with a zone, such as "14:00 UTC", is exact.
 
-A restored file keeps its owner and its rights. But nobody may read it who could not read the old version. If no
-mode can ensure that, as in a shared folder, restore skips the file.
-
-restore also skips a file in these cases:
-  The file is open for writing, or may be.
-  The file has no version of the chosen time.
-  The file's owner or hard links would change.
-  The file belongs to a repository or a database in a folder that still exists.
-
-restore does not undo moves, but --to also copies the files that were moved away since. It warns in these cases:
-  A file or folder was moved, for example into your desktop's trash.
-  A file was removed, and another file has its name now.
-  A file comes from an earlier snapshot, and may have changed before the chosen time.
-  A name may have changed, and the drive has no record of that time. That record lasts as long as the trash.
-  PATH is a folder that was created after that time, or --to copies a PATH that had another name then.
-
-If restore skips something or warns of it, it names the path and ends with exit code 6.
-
-Times are in your local time zone. You may write "two hours ago", 14:30, "yesterday 5pm", "28 Dec", 28.12.2026 or
-"2026-12-28 14:30:05". If you name a day, a minute or a second, restore uses the end of it. A time with a zone,
-such as "14:00 UTC", means exactly that moment.`,
+restore destroys nothing: a replaced file becomes a version, and restore prints how to undo the change. If it skips a
+path or warns about one, it names the path and exits with code 6.`,
+		Annotations: cli.Topics(restoreTopics),
 		Example: "  dfsctl restore ~/dfs/photos\n  dfsctl restore ~/dfs/thesis --at \"10 minutes ago\"\n" +
 			"  dfsctl restore letter.odt --id 2k1.0 --to old-letter.odt",
 		Args: cobra.ExactArgs(1),
 	}
 
-	at := human.Moment.Flag(c.Flags(), "at", "", "restore the contents of this time")
+	at := human.Moment.Flag(c.Flags(), "at", "", "restore the contents as of this time")
 	id := c.Flags().String("id", "", "restore this version from dfsctl versions")
 	to := peerconf.PathFlag(c.Flags(), "to", "", "restore to this new path in the drive, and leave PATH alone")
 	dryRun := c.Flags().Bool("dry-run", false, "only show the plan")
-	yes := c.Flags().Bool("yes", false, "do not ask before restoring a folder")
+	yes := c.Flags().Bool("yes", false, "do not ask before restoring a directory")
 
 	c.RunE = x.WithDrivePath(true, func(c *cobra.Command, p locate.DrivePath, _ []string) error {
 		req, err := x.parseRestoreRequest(c, p, *at, *id, *to)
@@ -406,3 +387,25 @@ func versionSource(v admin.FileVersion) string {
 	}
 	return "trash"
 }
+
+var restoreTopics = []cli.Topic{{
+	Name:  "restore-rules",
+	Title: "permissions, skipped files and warnings",
+	Text: `A replaced file is kept as NAME.before-restore if the trash is off, the drive is nearly full, or the file
+had another name at the chosen time.
+
+A restored file keeps its owner and permissions, but never becomes readable to anyone who could not read the old
+version. restore skips a file if:
+  no mode can ensure that, as in a shared folder
+  it is, or may be, open for writing
+  it has no version from the chosen time
+  its owner or hard links would change
+  it belongs to a repository or database in a directory that still exists
+
+restore does not undo moves, although --to also copies files that have since been moved away. It warns if:
+  a file or directory was moved, for example to your desktop's trash
+  a file was removed, and another file now has its name
+  a file comes from an earlier snapshot, and may have changed before the chosen time
+  a name may have changed, and the drive has no record of that time (records last as long as the trash)
+  PATH is a directory created after that time, or --to copies a PATH that had another name then`,
+}}

@@ -20,9 +20,11 @@ import (
 func (x *commands) snapshotCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "snapshot",
-		Short: "keep a directory as it is now, and get earlier versions back",
-		Long: `A snapshot is a directory with everything below it, as it was at one moment. It is read-only under
-DIR/.snapshots/NAME, which ls does not list. It takes space only for what changes afterwards.`,
+		Short: "create, schedule and restore snapshots",
+		Long: `Manage snapshots: read-only, point-in-time copies of a directory tree, which take space only for
+later changes.
+
+A snapshot appears under DIR/.snapshots/NAME, which ls does not list.`,
 	}, x.snapshotCreateCmd(), x.snapshotListCmd(), x.snapshotDiffCmd(), x.snapshotRestoreCmd(), x.snapshotRemoveCmd(),
 		x.snapshotScheduleCmd(), x.snapshotExcludeCmd(), x.snapshotIncludeCmd())
 }
@@ -48,8 +50,11 @@ func (x *commands) snapshotCreateCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "create DIR [NAME]",
 		Short: "take a snapshot of a directory",
-		Long: `create takes a snapshot of DIR at one moment for all machines. It has every file that was closed or
-synced before. Files that are being written look as after a power cut. The default name is the time in UTC.
+		Long: `Take a snapshot of DIR at a single point in time across all machines. The default name is the time
+in UTC.
+
+The snapshot includes every file that was closed or synced before. Files that are being written look as they would
+after a power cut.
 
 If root runs the peer, other users can take up to 32 snapshots of their own directories. A full drive deletes such a
 snapshot only if it exceeds the quota of a directory that its user owns.`,
@@ -90,12 +95,14 @@ func (x *commands) snapshotRemoveCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove DIR NAME...",
 		Short: "remove snapshots of a directory",
-		Long: `remove deletes snapshots for good. Their space comes back in the background. DIR may have been removed.
-Snapshots share their data, so several together may free more than the sum of each.`,
+		Long: `Permanently delete snapshots of DIR, which need not exist any more. Their space is reclaimed in the
+background.
+
+Because snapshots share data, removing several may free more than the sum of their individual sizes.`,
 		Args: cobra.MinimumNArgs(2),
 	}
 
-	dryRun := c.Flags().Bool("dry-run", false, "only say how much space that would free")
+	dryRun := c.Flags().Bool("dry-run", false, "only show how much space would be freed")
 	c.RunE = x.WithDrivePath(true, func(c *cobra.Command, p locate.DrivePath, args []string) error {
 		var names []string
 		for _, arg := range args[1:] {
@@ -129,15 +136,15 @@ func (x *commands) snapshotScheduleCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "schedule [DIR] [KEEP...]",
 		Short: "take snapshots regularly, or show the schedules",
-		Long: `schedule makes the cluster take snapshots of DIR, the first one at once. KEEP says for how many hours,
-days, weeks and months one is kept, and replaces the earlier schedule:
+		Long: `Take snapshots of DIR regularly, starting now. KEEP sets for how many hours, days, weeks and months
+to keep one snapshot each, and replaces any earlier schedule.
 
-  hourly=N  daily=N  weekly=N  monthly=N    older ones are deleted
+  hourly=N  daily=N  weekly=N  monthly=N    older snapshots are deleted
   when-full=delete                          also let a full drive delete all but the newest
-  off                                       take no more; the present ones stay
+  off                                       take no more, but keep the existing ones
 
-Without when-full=delete, the snapshots stay on a full drive, and writes fail until you make room.
-A schedule covers all directories below DIR, except those that dfsctl snapshot exclude leaves out.`,
+Without when-full=delete, a full drive keeps its snapshots, and writes fail until you free space. A schedule covers
+all directories below DIR, except those excluded with "dfsctl snapshot exclude".`,
 		Example: "  dfsctl snapshot schedule ~/dfs hourly=24,daily=7",
 		Args:    cobra.ArbitraryArgs,
 	}

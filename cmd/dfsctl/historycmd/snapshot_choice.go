@@ -19,8 +19,8 @@ import (
 // snapshotTimesHelp is the part of the help that describes chooseSnapshot.
 const snapshotTimesHelp = `
 
-In place of a name you may write latest, today, yesterday, 2026-12-28 or "2026-12-28 14:30", in local time. That means
-the newest snapshot up to then that has the path, unless a snapshot has this name.`
+Instead of a name, you can give latest, today, yesterday, 2026-12-28 or "2026-12-28 14:30", in local time. Unless a
+snapshot has that name, this selects the newest snapshot up to that time that contains the path.`
 
 // snapshotChoice is a snapshot that the user has given by its name, its ID or a time.
 type snapshotChoice struct {

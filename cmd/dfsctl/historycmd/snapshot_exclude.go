@@ -15,13 +15,15 @@ import (
 func (x *commands) snapshotExcludeCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "exclude DIR",
-		Short: "leave a directory out of the schedules above it",
-		Long: `exclude is for a directory that keeps replacing its files, such as that of a camera. Later scheduled
-snapshots of the directories above lack DIR, and hold none of its bytes. A restore from them leaves DIR alone. The
-setting follows DIR when it is renamed. A new directory of the same name does not have it.
+		Short: "exclude a directory from its parents' schedules",
+		Long: `Exclude DIR from future scheduled snapshots of the directories above it. Use this for directories
+whose files are constantly replaced, such as a camera's.
 
-Existing snapshots, snapshots by hand, backups and far copies keep everything. So does a schedule of DIR itself, or of a
-directory in it. A file with a hard link outside of DIR is kept under that name. The trash has its own setting.`,
+Those snapshots hold none of DIR's data, and restoring from them leaves DIR alone. The setting follows DIR through
+renames, and does not apply to a new directory of the same name.
+
+Existing snapshots, manual snapshots, backups and off-site copies still include everything, as do schedules on DIR or
+below it. A file with a hard link outside DIR is kept under that name. The trash has its own setting.`,
 		Example: "  dfsctl snapshot exclude ~/dfs/camera",
 		Args:    cobra.ExactArgs(1),
 		RunE:    x.changeExclusion(false),

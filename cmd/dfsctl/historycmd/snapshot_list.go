@@ -16,10 +16,11 @@ import (
 func (x *commands) snapshotListCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [PATH]",
-		Short: "the snapshots of a directory, or the earlier versions of a file",
-		Long: `list shows the snapshots that have PATH (default: the whole drive), and those of directories below it.
-For a file it shows each earlier version once. PATH may have been removed. Where two snapshots have the same name, the
-other commands take the ID instead.`,
+		Short: "list a directory's snapshots, or a file's earlier versions",
+		Long: `List the snapshots that contain PATH (default: the whole drive), and those of directories below it.
+For a file, list each earlier version once.
+
+PATH need not exist any more. If two snapshots share a name, pass the ID to other commands instead.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 
@@ -90,16 +91,17 @@ func printSnapshotVersions(w io.Writer, p locate.DrivePath, doc admin.Snapshots)
 func (x *commands) snapshotDiffCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "diff DIR A [B]",
-		Short: "what has changed since a snapshot, or between two",
-		Long: `diff compares DIR in the snapshot A with the snapshot B, or with the present. It reads no contents:
+		Short: "show changes since a snapshot, or between two",
+		Long: `Compare DIR in snapshot A with snapshot B, or with its current state, without reading file contents.
 
-  added, removed  of a directory, the entries are not listed
+  added, removed  for a directory, its entries are not listed
   modified        the file was written to
-  replaced        the name belongs to another file, whose contents may be the same
+  replaced        the name refers to another file, possibly with the same contents
   attributes      only the owner, mode, time or extended attributes differ
-  excluded        one of the snapshots leaves the directory out
-  unreadable      you may not list the directory, or its path is over 8 KiB long` + snapshotTimesHelp,
-		Args: cobra.RangeArgs(2, 3),
+  excluded        one of the snapshots excludes the directory
+  unreadable      you may not list the directory, or its path exceeds 8 KiB` + snapshotTimesHelp,
+		Example: "  dfsctl snapshot diff ~/dfs/thesis yesterday",
+		Args:    cobra.RangeArgs(2, 3),
 	}
 	c.RunE = x.WithDrivePath(true, func(c *cobra.Command, p locate.DrivePath, args []string) error {
 		from, err := chooseSnapshot(c.Context(), p, args[1])

@@ -52,23 +52,25 @@ type snapshotRestoreResult struct {
 func (x *commands) snapshotRestoreCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore PATH NAME",
-		Short: "get a file or a directory back from a snapshot",
-		Long: `restore makes PATH what it was in the snapshot NAME, with owners, modes, times, extended attributes,
-links and holes. It overwrites nothing: the present version becomes PATH.before-restore. A directory that cannot be
-renamed, such as one with a quota, keeps its files in PATH/before-restore-XXXX. Stop the programs that use PATH
-first. Directories keep their quotas, schedules and trash settings. If there is no room for both versions, unchanged
-files stay in place. Directories that the snapshot leaves out stay as they are.
+		Short: "restore a file or directory from a snapshot",
+		Long: `Restore PATH from the snapshot NAME, with owners, modes, times, extended attributes, links and
+holes. Stop the programs that use PATH first.
 
-It copies with your rights. If you may not read some files, it restores the others, and the exit code is 4.
-With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoReadersHelp + snapshotTimesHelp,
+Nothing is overwritten: the current version becomes PATH.before-restore. A directory that cannot be renamed, such as
+one with a quota, keeps its files in PATH/before-restore-XXXX. If there is not enough space for both versions,
+unchanged files stay in place. Directories keep their quotas, schedules and trash settings, and those excluded from
+the snapshot are left alone.
+
+restore copies with your permissions. If you may not read some files, it restores the others and exits with code 4.
+--skip-damaged treats files with lost data the same way.` + addsNoReadersHelp + snapshotTimesHelp,
 		Example: "  dfsctl snapshot restore ~/dfs/thesis/main.tex before-review\n" +
 			"  dfsctl snapshot restore ~/dfs/thesis before-review --to ~/dfs/old-thesis",
 		Args: cobra.ExactArgs(2),
 	}
 
 	to := peerconf.PathFlag(c.Flags(), "to", "",
-		"restore to this new path, also outside the drive, and leave PATH alone")
-	skipDamaged := c.Flags().Bool("skip-damaged", false, "read each file first, and leave it out if that fails")
+		"restore to this new path, even outside the drive, and leave PATH alone")
+	skipDamaged := c.Flags().Bool("skip-damaged", false, "read each file first, and skip it if that fails")
 	c.RunE = x.WithDrivePath(false, func(c *cobra.Command, p locate.DrivePath, args []string) error {
 		if c.Flags().Changed("to") && *to == "" {
 			return cli.Hint(fault.New("snapshot restore", fault.Invalid, "--to is empty"), "give it a new path")

@@ -23,7 +23,7 @@ import (
 )
 
 func (x *commands) trashCmd() *cobra.Command {
-	return cli.Group(&cobra.Command{Use: "trash", Short: "get removed files back"},
+	return cli.Group(&cobra.Command{Use: "trash", Short: "list and restore removed files"},
 		x.trashListCmd(), x.trashRestoreCmd(), x.trashEmptyCmd(), x.trashKeepCmd())
 }
 
@@ -78,21 +78,22 @@ func resolveDirSymlinks(path string) string {
 func (x *commands) trashListCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [DIR]",
-		Short: "what was removed, the newest first",
-		Long: `list shows the files and directories that were removed in DIR and below it (default: the whole drive),
-or were replaced. It shows only what you could list. A removed directory has one line for itself and all that was in
-it, unless it is DIR. So have all earlier versions of one file. The temporary files of programs are only counted, unless
-they may be somebody's work.
+		Short: "list removed files, newest first",
+		Long: `List the files and directories that were removed or replaced in and below DIR (default: the whole
+drive). You see only what you were allowed to list.
 
-BY names the user and the peer that removed or replaced the entry, if you may restore it. Each machine vouches for its
-own users. Writes in place leave no entry.`,
+A removed directory other than DIR takes one line with all its contents, as do all earlier versions of one file.
+Programs' temporary files are only counted, unless they may hold somebody's work. In-place writes leave no entry.
+
+BY shows the user and peer that removed or replaced an entry, if you may restore it. Each machine vouches for its own
+users.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 
 	limit := c.Flags().Uint("limit", 0, "show only the newest N entries (0: all)")
 	shallow := c.Flags().Bool("shallow", false, "leave out what was removed in directories below DIR")
-	showAll := c.Flags().Bool("all", false, "give each entry a line, also temporary files, as --json does")
-	by := c.Flags().String("by", "", "show only what this user has removed or replaced: a name or a number")
+	showAll := c.Flags().Bool("all", false, "list every entry, including temporary files, as --json does")
+	by := c.Flags().String("by", "", "show only what this user (name or UID) removed or replaced")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if c.Flags().Changed("by") && *by == "" {
 			return cli.Hint(cli.AsUsage(fault.New("--by", fault.Invalid, "the user is empty")),
@@ -223,13 +224,15 @@ func printTrashList(w io.Writer, listing admin.TrashList, showAll bool, formatPa
 func (x *commands) trashRestoreCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore PATH",
-		Short: "bring back a file, or a directory with its tree",
-		Long: `restore brings back what was last removed at PATH, with owners, modes and attributes. A directory
-comes back as it was just before its removal. If PATH is a directory that still exists, restore undoes the last removal
-below it. Names that were removed earlier, such as old journals and locks, stay in the trash and are counted.
+		Short: "restore a removed file or directory tree",
+		Long: `Restore what was last removed at PATH, with owners, modes and attributes. A directory comes back as
+it was just before its removal.
 
-restore never overwrites. If PATH is taken, or nothing below it can come back because the names are taken, the exit
-code is 7. If parts of the removal are no longer in the trash, the rest comes back and the exit code is 6.` +
+If PATH is a directory that still exists, restore undoes the last removal below it. Entries that were removed earlier,
+such as old journals and lock files, are counted but stay in the trash.
+
+restore never overwrites. It exits with code 7 if PATH, or every name to restore below it, is taken. If part of the
+removal is no longer in the trash, it restores the rest and exits with code 6.` +
 			addsNoReadersHelp,
 		Example: "  dfsctl trash restore ~/dfs/photos\n  dfsctl trash restore report.txt --to report-old.txt",
 		Args:    cobra.ExactArgs(1),
@@ -238,7 +241,7 @@ code is 7. If parts of the removal are no longer in the trash, the rest comes ba
 	to := c.Flags().String("to", "", "restore under this path, or into this directory")
 	id := c.Flags().String("id", "", "restore this one of several entries with the same path")
 	within := human.Duration.Flag(c.Flags(), "within", "",
-		"undo all removals that are so recent, such as 10m, and no others")
+		"undo exactly the removals of this recent period, such as 10m")
 	all := c.Flags().Bool("all", false, "also restore the names that were removed earlier")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -285,8 +288,8 @@ code is 7. If parts of the removal are no longer in the trash, the rest comes ba
 // addsNoReadersHelp ends the help of the restores from the trash and from a snapshot.
 const addsNoReadersHelp = `
 
---to adds no readers: in a more open folder, the file or directory gets a narrower mode. If no mode keeps it closed, as
-in a shared folder, nothing is restored, and the exit code is 4.`
+--to never widens access: in a more open directory, the restored file or directory gets a stricter mode. If no mode can
+keep it private, as in a shared folder, nothing is restored and the exit code is 4.`
 
 func printNarrowedNote(w io.Writer, displayPath string) {
 	fmt.Fprintf(w, "note: %s is closed to those who could not read this version\n", displayPath)
@@ -352,13 +355,15 @@ func printTrashRestore(w io.Writer, r admin.Restored, formatPath func(string, []
 func (x *commands) trashEmptyCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "empty [PATH]",
-		Short: "delete removed files for good (--yes)",
-		Long: `empty deletes the entries of the trash at PATH and below it (default: the whole drive). Users other
-than root delete only their own files, and those from their own directories. Without --yes it only counts them.
-For a file it also deletes the earlier versions, even after a rename. Snapshots keep theirs.
+		Short: "permanently delete removed files (--yes)",
+		Long: `Permanently delete the trash entries at and below PATH (default: the whole drive). Without --yes,
+only count them.
 
-After a failed save, the old contents of a file of up to 16 MiB go only if PATH is that file. Otherwise they are kept
-and named, and the exit code is 6.`,
+Users other than root can delete only their own files and those from their own directories. For a file, empty also
+deletes its earlier versions, even across renames. Snapshots are not affected.
+
+After a failed save, the old contents of a file of up to 16 MiB are deleted only if PATH is that file. Otherwise empty
+keeps and lists them, and exits with code 6.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 

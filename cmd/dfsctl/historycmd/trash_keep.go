@@ -26,12 +26,12 @@ func (x *commands) trashKeepCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "keep DIR [TIME]",
 		Short: "show or change how long removed files are kept",
-		Long: `keep sets how long the trash keeps the files that are removed from now on, in DIR and below it. Without
-TIME it shows the setting.
+		Long: `Set how long the trash keeps files that are removed from now on, in DIR and below. Without TIME,
+show the setting.
 
-  12h  30d  6mo  1y  a month has 30 days, and a year 365; 6m is six minutes
+  12h  30d  6mo  1y  a month is 30 days and a year 365; 6m is six minutes
   off                keep nothing
-  inherit            follow the directory above again`,
+  inherit            use the parent directory's setting`,
 		Example: "  dfsctl trash keep ~/dfs 30d\n  dfsctl trash keep ~/dfs/build off",
 	}
 

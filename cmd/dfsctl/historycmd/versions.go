@@ -17,12 +17,14 @@ import (
 func (x *commands) versionsCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "versions FILE",
-		Short: "list the earlier contents of a file",
-		Long: `versions lists the earlier contents of FILE that the trash and the snapshots have, the newest first. FILE
-may be gone. You see only the versions that you may read. dfsctl restore brings one back. REPLACED BY names
-the user and the peer that replaced or removed a version in the trash, not its author.
+		Short: "list a file's earlier versions",
+		Long: `List the earlier versions of FILE in the trash and snapshots, newest first. "dfsctl restore" brings
+one back.
 
-A program that appends or writes in place, such as a database or scp, leaves no version. Only snapshots keep those
+FILE need not exist any more, and you see only versions that you may read. REPLACED BY shows the user and peer that
+replaced or removed a version in the trash, not its author.
+
+Programs that append or write in place, such as databases and scp, leave no versions, so only snapshots protect their
 files.`,
 		Example: "  dfsctl versions ~/dfs/letter.odt",
 		Args:    cobra.ExactArgs(1),

@@ -20,10 +20,11 @@ func bankCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "bank",
 		Short: "share resources by the banker's algorithm",
-		Long: `bank shares resources without deadlock, by the banker's algorithm. It knows the total of each
-resource (cpu, memory, or any name). A process registers the most that it will ever hold, its
-claim, and then requests units as it needs them. A request waits while others hold the units. It
-is refused if it could lead to a deadlock.`,
+		Long: `Share resources without deadlock, using the banker's algorithm.
+
+The bank knows the total of each resource (cpu, memory or any other name). A process registers its claim, the most
+that it will ever hold, and then requests units as needed. A request waits while others hold the units, and is refused
+if it could lead to a deadlock.`,
 	}, bankStateCmd(), bankResourceCmd(), bankRegisterCmd(), bankRequestCmd(), bankReleaseCmd(), bankSafeCmd())
 }
 
@@ -46,7 +47,7 @@ func addBankHint(err error) error {
 }
 
 func bankStateCmd() *cobra.Command {
-	c := &cobra.Command{Use: "state", Short: "resources, claims and waiting requests", Args: cobra.NoArgs}
+	c := &cobra.Command{Use: "state", Short: "show resources, claims and waiting requests", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		return callAndPrint(c, "bank/state", control.BankAsk{}, printBankState)
 	}
@@ -116,15 +117,16 @@ func bankResourceCmd() *cobra.Command {
 func bankRegisterCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "register PROCESS NAME=MOST...",
-		Short: "add a process, with the most that it will ever hold",
-		Long: `register adds a process with its claim, under a name that you choose. The registration ends, and
-everything the process holds is given back, with "bank release PROCESS --all"; with --pid or
---caller it also ends when that process of this machine does.`,
+		Short: "register a process and its maximum claim",
+		Long: `Register a process and its claim under a name of your choice.
+
+"bank release PROCESS --all" ends the registration and releases everything that the process holds. With --pid or
+--caller, that also happens when the given local process exits.`,
 		Args: cobra.MinimumNArgs(2),
 	}
 
-	pid := c.Flags().Int("pid", 0, "end the registration when this process ends")
-	caller := c.Flags().Bool("caller", false, "end the registration when the process that called dfsctl ends")
+	pid := c.Flags().Int("pid", 0, "end the registration when this process exits")
+	caller := c.Flags().Bool("caller", false, "end the registration when the calling process exits")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		amounts, err := parseAmounts(args[1:])
 		if err != nil {
@@ -156,7 +158,7 @@ func bankRequestCmd() *cobra.Command {
 		ValidArgsFunction: completeBankProcess,
 	}
 
-	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: forever)")
 	try := c.Flags().Bool("try", false, "do not wait")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		amounts, err := parseAmounts(args[1:])
@@ -183,11 +185,11 @@ func bankRequestCmd() *cobra.Command {
 func bankReleaseCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:               "release PROCESS NAME=N... | PROCESS --all",
-		Short:             "give units back",
+		Short:             "release units",
 		Args:              cobra.MinimumNArgs(1),
 		ValidArgsFunction: completeBankProcess,
 	}
-	all := c.Flags().Bool("all", false, "give everything back, and end the registration")
+	all := c.Flags().Bool("all", false, "release everything, and end the registration")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		amounts, err := parseAmounts(args[1:])
@@ -218,7 +220,7 @@ func bankReleaseCmd() *cobra.Command {
 func bankSafeCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "safe",
-		Short: "an order in which all can finish; exit code 7 if there is none",
+		Short: "print a safe sequence; exit code 7 if there is none",
 		Args:  cobra.NoArgs,
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {

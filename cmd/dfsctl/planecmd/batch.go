@@ -24,21 +24,21 @@ func (x *SubcommandFactory) taskBatchCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "batch FILE",
 		Short: "submit many tasks at once",
-		Long: `batch submits a task for each JSON object in FILE, and prints their ids. FILE may be "-" for standard
-input. The objects stand one after the other, usually one on a line, or in a JSON array:
+		Long: `Submit one task for each JSON object in FILE ("-" for standard input), and print their IDs.
 
+The objects follow one another, usually one per line, or form a JSON array:
   {"file": "sq.py", "function": "main", "args": [5], "priority": 2}
   {"program": "print(6 * 7)"}
   {"command": ["echo", "hello"], "timeout": "5s", "memory": "2G"}
 
-A file is read here; a program is its text, or base64. Other fields, such as "retries", "memory",
-"env" and "at-most-once", have the names and values of the flags of "dfsctl run". The field for
---name is "label". A path that lies in a mount means the same as in "dfsctl run". Any other "out" or
-"log" that begins with / starts at the root of the drive.`,
+"file" names a local file, while "program" holds the program itself, as text or base64. Other fields, such as
+"retries", "memory", "env" and "at-most-once", match the flags of "dfsctl run", except that --name is "label". A path
+inside a mount means the same as in "dfsctl run". Any other "out" or "log" that starts with / is relative to the
+drive's root.`,
 		Args: cobra.ExactArgs(1),
 	}
 	wait := c.Flags().Bool("wait", false,
-		"in place of the ids, print the outputs and results in the order of FILE; ends and cancels like dfsctl run")
+		"print outputs and results in FILE's order instead of IDs; exits and cancels like dfsctl run")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		text, err := readBatchFile(c, args[0])
 		if err != nil {

@@ -14,7 +14,7 @@ import (
 func deadlockCmd() *cobra.Command {
 	check := &cobra.Command{
 		Use:   "check",
-		Short: "find deadlocked processes, and which of them to end; exit code 7 if there are any",
+		Short: "find deadlocked processes and suggest which to kill; exit code 7 if there are any",
 		Args:  cobra.NoArgs,
 	}
 	check.RunE = func(c *cobra.Command, _ []string) error {
@@ -45,7 +45,7 @@ func deadlockCmd() *cobra.Command {
 	}
 
 	graph := &cobra.Command{Use: "graph", Short: "print the wait-for graph", Args: cobra.NoArgs}
-	dot := graph.Flags().Bool("dot", false, "in Graphviz's language, for dot -Tsvg")
+	dot := graph.Flags().Bool("dot", false, "print in Graphviz format, for dot -Tsvg")
 	graph.RunE = func(c *cobra.Command, _ []string) error {
 		doc, err := callPlane[control.Graph](c, "deadlock/graph", struct{}{})
 		if err != nil {
@@ -66,12 +66,11 @@ func deadlockCmd() *cobra.Command {
 
 	return cli.Group(&cobra.Command{
 		Use:   "deadlock",
-		Short: "deadlocks over semaphores, messages, the bank and file locks",
-		Long: `deadlock checks the wait-for graph of the cluster: the processes that hold or wait for permits
-of semaphores, resources of the bank and locks on files of the drive, all at the same moment.
+		Short: "detect deadlocks across the cluster",
+		Long: `Check the cluster's wait-for graph: a consistent view of the processes that hold or wait for
+semaphore permits, bank resources and file locks.
 
-A process that waits for a message is in the graph if it named the possible senders ("dfsctl
-queue receive --from" or --lent). It is deadlocked if all of them are. A process that accepts a
-message from anybody is never deadlocked.`,
+A process that waits for a message is in the graph if it named the possible senders ("dfsctl queue receive --from" or
+--lent), and is deadlocked if all of them are. A process that accepts any sender is never deadlocked.`,
 	}, check, graph)
 }

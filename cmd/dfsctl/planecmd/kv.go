@@ -20,22 +20,22 @@ const watchRequestWait = 30 * time.Second // for a single request of a watch
 func (x *SubcommandFactory) kvCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "kv",
-		Short: "the cluster's shared memory of keys and values",
-		Long: `kv is a memory of keys and values that all peers share. It is linearizable: when a command has
-returned, every later command on any peer sees its change. The values survive the loss of a
-peer. A key has up to 512 bytes, a value up to 32 KiB; put larger data into files.
+		Short: "use the cluster's key-value store",
+		Long: `Use the key-value store that all peers share. It is linearizable: once a command has returned, every
+later command on any peer sees its change.
 
-Clients of the JSON protocol read a value as JSON if it is valid JSON, and otherwise as text: set
-5 for a number, and '"5"' for a text. Of a text that they have set, kv get prints the characters.
+Values survive the loss of a peer. Keys are limited to 512 bytes and values to 32 KiB, so put larger data in files.
 
-With --peer NAME the commands use the memory of that peer instead. No other peer has a copy, and
-it is lost when the daemon of that peer ends.`,
+JSON protocol clients read a value as JSON if it is valid JSON, and otherwise as a string: set 5 for a number, and
+'"5"' for a string. kv get prints their strings as plain text.
+
+--peer NAME selects that peer's local store instead, which is not replicated and is lost when its daemon exits.`,
 	}, x.kvGetCmd(), x.kvSetCmd(), x.kvCasCmd(), x.kvDeleteCmd(), x.kvListCmd(), kvWatchCmd(), x.kvTxnCmd())
 }
 
 // addPeerFlag adds --peer.
 func (x *SubcommandFactory) addPeerFlag(c *cobra.Command) func() *string {
-	peer := c.Flags().String("peer", "", "use the memory of this peer, instead of the cluster's")
+	peer := c.Flags().String("peer", "", "use this peer's local store instead of the cluster's")
 	c.RegisterFlagCompletionFunc("peer", func(c *cobra.Command, _ []string, prefix string) ([]string,
 		cobra.ShellCompDirective) {
 		return x.PeerNames(c, nil, prefix)
@@ -56,7 +56,7 @@ func (x *SubcommandFactory) kvGetCmd() *cobra.Command {
 		ValidArgsFunction: completeKeys,
 	}
 	stale := c.Flags().Bool("stale", false,
-		"what this peer knows, without asking the others; says how old it is at most")
+		"read locally without asking other peers, and report the maximum staleness")
 	peer := x.addPeerFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		doc, err := callPlane[control.Entries](c, "kv/get", control.KVAsk{Key: args[0], Stale: *stale, Peer: peer()})
@@ -106,7 +106,7 @@ func addKVExpiryFlags(c *cobra.Command) kvExpiryFlags {
 	return kvExpiryFlags{
 		human.Timeout.Flag(c.Flags(), "ttl", "", "delete the key after this time, such as 30s"),
 		c.Flags().Uint64("lease", 0, "delete the key when this lease ends, such as that of a semaphore's grant"),
-		c.Flags().String("fence", "", "SEMAPHORE:TOKEN: change the key only while that grant lasts"),
+		c.Flags().String("fence", "", "SEMAPHORE:TOKEN: change the key only while that grant is valid"),
 	}
 }
 
@@ -255,12 +255,12 @@ func (x *SubcommandFactory) kvDeleteCmd() *cobra.Command {
 }
 
 func (x *SubcommandFactory) kvListCmd() *cobra.Command {
-	c := &cobra.Command{Use: "list [PREFIX]", Short: "keys and values, in order", Args: cobra.MaximumNArgs(1)}
+	c := &cobra.Command{Use: "list [PREFIX]", Short: "list keys and values in order", Args: cobra.MaximumNArgs(1)}
 	after := c.Flags().String("after", "", "only keys after this one, for the next page")
-	limit := c.Flags().Uint64("limit", 0, "at most this many (default: all)")
-	keysOnly := c.Flags().Bool("keys", false, "only the keys, one a line")
+	limit := c.Flags().Uint64("limit", 0, "maximum number of keys (default: all)")
+	keysOnly := c.Flags().Bool("keys", false, "print only keys, one per line")
 	stale := c.Flags().Bool("stale", false,
-		"what this peer knows, without asking the others; says how old it is at most")
+		"read locally without asking other peers, and report the maximum staleness")
 	peer := x.addPeerFlag(c)
 
 	c.RunE = func(c *cobra.Command, args []string) error {

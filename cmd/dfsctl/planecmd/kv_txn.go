@@ -16,9 +16,9 @@ import (
 func (x *SubcommandFactory) kvTxnCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "txn [--if COND]... --then STEP... [--else STEP]...",
-		Short: "several steps as one transaction; exit code 7 if the conditions do not hold",
-		Long: `txn carries out all --then steps if every --if condition holds, and all --else steps otherwise.
-The steps are atomic: nobody sees only some of them.
+		Short: "run a transaction; exit code 7 if its conditions do not hold",
+		Long: `Run all --then steps if every --if condition holds, and all --else steps otherwise, as one atomic
+transaction.
 
   COND  KEY=VALUE  KEY!=VALUE  KEY@version=N  KEY@modified<N  KEY@created>N  KEY@absent  KEY@present
   STEP  set KEY=VALUE  |  remove KEY  |  get KEY`,
@@ -26,9 +26,9 @@ The steps are atomic: nobody sees only some of them.
 		Args:    cobra.NoArgs,
 	}
 
-	conditions := c.Flags().StringArray("if", nil, "a condition")
-	thenSteps := c.Flags().StringArray("then", nil, "a step if all conditions hold")
-	elseSteps := c.Flags().StringArray("else", nil, "a step otherwise")
+	conditions := c.Flags().StringArray("if", nil, "condition; repeatable")
+	thenSteps := c.Flags().StringArray("then", nil, "step to run if all conditions hold")
+	elseSteps := c.Flags().StringArray("else", nil, "step to run otherwise")
 	expiry := addKVExpiryFlags(c)
 	peer := x.addPeerFlag(c)
 

@@ -17,17 +17,18 @@ import (
 func kvWatchCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "watch [PREFIX]",
-		Short: "print changes as they come; Ctrl-C ends it",
-		Long: `watch prints each change of a key that begins with PREFIX: revision, set or delete, key, value.
-With --json it prints one document a line. With --from it begins at an earlier revision; exit
-code 7 if the history does not go back that far.`,
+		Short: "print changes until Ctrl-C",
+		Long: `Print each change to a key that starts with PREFIX: revision, set or delete, key and value. --json
+prints one document per line.
+
+With --from, watch starts at an earlier revision, and exits with code 7 if the history does not reach back that far.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 
 	from := c.Flags().Uint64("from", 0, "from this revision on (default: from now on)")
-	count := c.Flags().Int("count", 0, "end after this many changes")
+	count := c.Flags().Int("count", 0, "exit after this many changes")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "",
-		"end with exit code 5 when nothing has changed for this time")
+		"exit with code 5 if nothing changes for this time")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		req := control.KVAsk{From: *from, Timeout: watchRequestWait}

@@ -21,10 +21,12 @@ const memWidth = 72 // columns of a drawing
 func memCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "mem",
-		Short: "simulated memories that several clients allocate from",
-		Long: `mem simulates memories, to learn how allocators work. A memory is a range of addresses without
-bytes. All peers share it and allocate from it by first, best, worst or next fit, buddy or tlsf.
-"dfsctl sim mem" does the same for a trace, without a cluster.`,
+		Short: "allocate from shared simulated memories",
+		Long: `Learn how allocators work with simulated memories: address ranges without contents that all peers
+share.
+
+Allocation uses first, best, worst or next fit, buddy or tlsf. "dfsctl sim mem" does the same for a trace, without a
+cluster.`,
 	}, memCreateCmd(), memAllocateCmd(), memFreeCmd(), memShowCmd(), memStatsCmd(), memCompactCmd(), memListCmd(),
 		memDeleteCmd())
 }
@@ -48,7 +50,7 @@ func addMemHint(err error) error {
 }
 
 func memCreateCmd() *cobra.Command {
-	c := &cobra.Command{Use: "create NAME SIZE", Short: "make a memory of SIZE units", Args: cobra.ExactArgs(2)}
+	c := &cobra.Command{Use: "create NAME SIZE", Short: "create a memory of SIZE units", Args: cobra.ExactArgs(2)}
 	fit := human.Fit.Flag(c.Flags(), "fit", "first", "first, best, worst, next, buddy or tlsf")
 	c.RegisterFlagCompletionFunc("fit", func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 		var names []string
@@ -100,7 +102,7 @@ func memAllocateCmd() *cobra.Command {
 func memFreeCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:               "free NAME BLOCK",
-		Short:             "give a block back, or all blocks with this name",
+		Short:             "free a block, or all blocks with this name",
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: completeMem,
 	}
@@ -176,7 +178,7 @@ func memShowCmd() *cobra.Command {
 }
 
 func memStatsCmd() *cobra.Command {
-	return newMemViewCmd("stats", "its fragmentation", func(w io.Writer, a control.ArenaInfo) {
+	return newMemViewCmd("stats", "show a memory's fragmentation", func(w io.Writer, a control.ArenaInfo) {
 		f := a.Fragmentation
 		fmt.Fprintf(w, "%d of %d units are free, in %d holes, the largest of %d\n", f.Free, a.Size, f.Holes,
 			f.LargestHole)
@@ -187,7 +189,7 @@ func memStatsCmd() *cobra.Command {
 }
 
 func memListCmd() *cobra.Command {
-	c := &cobra.Command{Use: "list", Short: "all memories", Args: cobra.NoArgs}
+	c := &cobra.Command{Use: "list", Short: "list all memories", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		return callAndPrint(c, "mem/list", struct{}{}, func(w io.Writer, d control.Arenas) {
 			fmt.Fprintln(w, "MEMORY\tFIT\tSIZE\tFREE\tHOLES")

@@ -29,20 +29,20 @@ func procCmd() *cobra.Command {
 
 	return cli.Group(&cobra.Command{
 		Use:   "proc",
-		Short: "the cluster's process table",
-		Long: `proc shows the processes of all peers in one tree, as if the cluster were one machine. Each peer
-has a first process, init. The process of a task is a child of init, or of the task that spawned
-it. "proc create" adds entries for programs of your own. A signal to the process of a task
-reaches its program on whatever peer it runs: STOP, CONT, TERM, KILL, INT, HUP, USR1 and USR2.
-After TERM the program has 10 s to end; then it is killed.`,
+		Short: "use the cluster's process table",
+		Long: `Show the processes of all peers in one tree, as if the cluster were one machine.
+
+Each peer has a first process, init. A task's process is a child of init, or of the task that spawned it, and "proc
+create" adds entries for your own programs. STOP, CONT, TERM, KILL, INT, HUP, USR1 and USR2 reach a task's program on
+any peer. After TERM, the program has 10 s to exit before it is killed.`,
 	}, procCreateCmd(), procListCmd(), procTreeCmd(), procInfoCmd(), group, procWaitCmd(),
 		newProcActionCmd("signal PID STOP|CONT|TERM|KILL|INT|HUP|USR1|USR2", "signal a process", "proc/signal", 2,
 			func(a *control.ProcessAsk, args []string) error {
 				a.Signal = args[1]
 				return nil
 			}),
-		newProcActionCmd("terminate PID", "end a process and all its descendants", "proc/terminate", 1, nil),
-		newProcActionCmd("exit PID [STATUS]", "say that a process of your own has ended", "proc/exit", 2,
+		newProcActionCmd("terminate PID", "terminate a process and all its descendants", "proc/terminate", 1, nil),
+		newProcActionCmd("exit PID [STATUS]", "report that one of your processes has exited", "proc/exit", 2,
 			func(a *control.ProcessAsk, args []string) (err error) {
 				a.Status, err = strconv.ParseInt(args[1], 10, 32)
 				return err
@@ -91,10 +91,10 @@ func newProcActionCmd(
 }
 
 func procCreateCmd() *cobra.Command {
-	c := &cobra.Command{Use: "create NAME", Short: "add a process; prints its number", Args: cobra.ExactArgs(1)}
+	c := &cobra.Command{Use: "create NAME", Short: "add a process, and print its PID", Args: cobra.ExactArgs(1)}
 	req := control.ProcessAsk{}
-	c.Flags().Uint64Var(&req.PID, "parent", 0, "its parent (default: the peer's first process)")
-	c.Flags().StringVar(&req.Peer, "peer", "", "where it runs (default: here)")
+	c.Flags().Uint64Var(&req.PID, "parent", 0, "parent PID (default: the peer's init)")
+	c.Flags().StringVar(&req.Peer, "peer", "", "peer on which it runs (default: this one)")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		req.Name = args[0]
 		return callAndPrint(c, "proc/create", req, func(w io.Writer, d control.ProcessDone) { fmt.Fprintln(w, d.PID) })
@@ -103,7 +103,7 @@ func procCreateCmd() *cobra.Command {
 }
 
 func procListCmd() *cobra.Command {
-	c := &cobra.Command{Use: "list", Short: "all processes", Args: cobra.NoArgs}
+	c := &cobra.Command{Use: "list", Short: "list all processes", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		return callAndPrint(c, "proc/list", struct{}{}, func(w io.Writer, d control.ProcessList) {
 			fmt.Fprintln(w, "PID\tPARENT\tGROUP\tSTATE\tPEER\tNAME\tTASK")
@@ -124,7 +124,7 @@ func formatProcessState(p control.ProcessInfo) string {
 }
 
 func procTreeCmd() *cobra.Command {
-	c := &cobra.Command{Use: "tree", Short: "all processes as a tree", Args: cobra.NoArgs}
+	c := &cobra.Command{Use: "tree", Short: "show all processes as a tree", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		return callAndPrint(c, "proc/list", struct{}{}, func(w io.Writer, d control.ProcessList) {
 			io.WriteString(w, d.Tree)
@@ -134,7 +134,7 @@ func procTreeCmd() *cobra.Command {
 }
 
 func procInfoCmd() *cobra.Command {
-	c := &cobra.Command{Use: "info PID", Short: "one process", Args: cobra.ExactArgs(1)}
+	c := &cobra.Command{Use: "info PID", Short: "show one process", Args: cobra.ExactArgs(1)}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		id, err := parsePID(args[0])
 		if err != nil {
@@ -152,11 +152,11 @@ func procInfoCmd() *cobra.Command {
 func procWaitCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "wait PARENT [CHILD]",
-		Short: "take the exit status of a child that has ended; exit code 5 if --timeout passes first",
+		Short: "collect a child's exit status; exit code 5 on timeout",
 		Args:  cobra.RangeArgs(1, 2),
 	}
 
-	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: forever)")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		var req control.ProcessAsk
 		req.PID, err = parsePID(args[0])

@@ -22,16 +22,16 @@ import (
 func queueCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "queue",
-		Short: "durable message queues that the whole cluster shares",
-		Long: `queue delivers each message at least once. A received message is hidden from other receivers for
-some time (--visible). Acknowledge it with its receipt within that time; otherwise it is
-delivered again, and the old receipt is no longer valid. "queue receive NAME -- COMMAND"
-acknowledges a message when COMMAND succeeds. If a send is repeated with the same --key, the
-message is sent only once.`,
+		Short: "use durable message queues",
+		Long: `Use durable message queues with at-least-once delivery.
+
+A received message is hidden from other receivers for the visibility timeout (--visible). Acknowledge it with its
+receipt within that time, or it is redelivered and the receipt expires. "queue receive NAME -- COMMAND" acknowledges
+the message when COMMAND succeeds. Repeated sends with the same --key enqueue only one message.`,
 	}, queueCreateCmd(), queueSendCmd(), queueBroadcastCmd(), queueReceiveCmd(),
-		queueSettleCmd("ack", "say that a received message is done with"),
-		queueSettleCmd("back", "give a received message back, so that it is delivered again at once"),
-		queueSettleCmd("extend", "take more time for a received message"),
+		queueSettleCmd("ack", "acknowledge a message"),
+		queueSettleCmd("back", "release a message for immediate redelivery"),
+		queueSettleCmd("extend", "extend a message's visibility timeout"),
 		queuePeekCmd(), queueListCmd(), queueDeleteCmd())
 }
 
@@ -58,13 +58,13 @@ func addQueueHint(err error) error {
 }
 
 func queueCreateCmd() *cobra.Command {
-	c := &cobra.Command{Use: "create NAME", Short: "make a queue, or change its settings", Args: cobra.ExactArgs(1)}
+	c := &cobra.Command{Use: "create NAME", Short: "create a queue, or change its settings", Args: cobra.ExactArgs(1)}
 	var req control.QueueAsk
-	c.Flags().Uint64Var(&req.Messages, "max", plane.MessagesDefault, "the most messages it holds")
+	c.Flags().Uint64Var(&req.Messages, "max", plane.MessagesDefault, "maximum number of messages")
 	visible := human.Duration.Flag(c.Flags(), "visible", plane.VisibleDefault.String(),
-		"time after which a message that was not acknowledged is delivered again")
+		"time after which an unacknowledged message is redelivered")
 	c.Flags().Uint64Var(&req.Tries, "tries", 0, "deliveries after which a message goes to --dead")
-	c.Flags().StringVar(&req.Dead, "dead", "", "the queue for dead letters")
+	c.Flags().StringVar(&req.Dead, "dead", "", "dead-letter queue")
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		req.Name = args[0]
@@ -143,36 +143,36 @@ func queueReceiveCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "receive NAME [-- COMMAND...]",
 		Short: "receive a message; exit code 5 if none comes in time",
-		Long: `receive waits for a message and prints it. The receipt for "queue ack NAME RECEIPT" goes to
-standard error, or into the JSON. With --ack the message is acknowledged at once.
+		Long: `Wait for a message and print it. The receipt for "queue ack NAME RECEIPT" goes to standard error, or
+into the JSON output.
 
-COMMAND gets the message on standard input and its number in DFS_MESSAGE. If COMMAND succeeds,
-the message is acknowledged. If it fails, or dfsctl is killed, the message is given back.
+COMMAND gets the message on standard input and its number in DFS_MESSAGE. The message is acknowledged if COMMAND
+succeeds, and returned to the queue if it fails or dfsctl is killed.
 
---subscribe receives copies of the broadcasts that are sent from now on, one after the other,
-until Ctrl-C or --count.
+--subscribe receives all future broadcasts in turn, until Ctrl-C or --count.
 
-"dfsctl deadlock check" assumes that any process may send the message, so a receiver is never
-deadlocked. Name the only possible senders with --from, or say --lent, to include this receiver
-in the check; the message then belongs to the process, and is given back when the process ends.`,
+"dfsctl deadlock check" assumes that any process may send the message, so a receiver is never deadlocked. To include
+this receiver in the check, name the possible senders with --from, or pass --lent. The message then belongs to the
+process, and returns to the queue when the process exits.`,
+		Example:           "  dfsctl queue receive jobs -- ./handle-job.sh",
 		Args:              argsThenCommand(1),
 		ValidArgsFunction: completeQueue,
 	}
 
 	var senders []string
 	timeout := human.Duration.OrNoLimit("").Flag(c.Flags(), "timeout", "",
-		"how long to wait (default: for ever; 0: not at all)")
+		"how long to wait (default: forever; 0: not at all)")
 	visible := human.Duration.Flag(c.Flags(), "visible", "",
-		"time after which it is delivered again if it was not acknowledged (default: the queue's)")
+		"time after which it is redelivered unless acknowledged (default: the queue's)")
 	ack := c.Flags().Bool("ack", false, "acknowledge it at once")
 	subscribe := c.Flags().Bool("subscribe", false, "receive copies of broadcasts")
 	c.Flags().StringSliceVar(&senders, "from", nil,
 		"the only processes that may send it, by their names in \"dfsctl deadlock check\"")
 	lent := c.Flags().Bool("lent", false,
-		"no new message is expected, only one that another process has received and will give back")
+		"expect no new message, only one that another process has received and will return")
 	ownerName := c.Flags().String("as", "",
 		"this process's name in \"dfsctl deadlock check\" (default: this machine's name and the pid)")
-	count := c.Flags().Int("count", 0, "with --subscribe: end after this many")
+	count := c.Flags().Int("count", 0, "with --subscribe: exit after this many messages")
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		req := control.QueueAsk{Name: args[0], Subscribe: *subscribe, From: senders, Lent: *lent}
@@ -282,11 +282,11 @@ func queueSettleCmd(verb, short string) *cobra.Command {
 func queuePeekCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:               "peek NAME",
-		Short:             "the messages that can be received next",
+		Short:             "show the next messages without receiving them",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeQueue,
 	}
-	limit := c.Flags().Uint64("limit", 10, "at most this many")
+	limit := c.Flags().Uint64("limit", 10, "maximum number of messages")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		doc, err := callPlane[control.QueueInfo](c, "queue/peek", control.QueueAsk{Name: args[0], Limit: *limit})
 		if err != nil {
@@ -308,7 +308,7 @@ func queuePeekCmd() *cobra.Command {
 }
 
 func queueListCmd() *cobra.Command {
-	c := &cobra.Command{Use: "list", Short: "all queues", Args: cobra.NoArgs}
+	c := &cobra.Command{Use: "list", Short: "list all queues", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		return callAndPrint(c, "queue/list", struct{}{}, func(w io.Writer, d control.Queues) {
 			fmt.Fprintln(w, "QUEUE\tREADY\tIN FLIGHT\tMAX\tSENT\tSUBSCRIBERS\tDEAD LETTERS")

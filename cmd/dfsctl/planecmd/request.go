@@ -140,7 +140,7 @@ func parseAmounts(args []string) (map[string]int64, error) {
 func planeCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "resume",
-		Short: "let the control plane continue after a bug has stopped it",
+		Short: "resume the control plane after a bug has halted it",
 		Args:  cobra.NoArgs,
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -148,5 +148,5 @@ func planeCmd() *cobra.Command {
 			fmt.Fprintln(w, "the control plane continues")
 		})
 	}
-	return cli.Group(&cobra.Command{Use: "plane", Short: "the control plane itself"}, c)
+	return cli.Group(&cobra.Command{Use: "plane", Short: "manage the control plane"}, c)
 }

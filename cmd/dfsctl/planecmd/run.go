@@ -32,93 +32,17 @@ const (
 func (x *SubcommandFactory) runCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run PROGRAM [-- ARGUMENT...] | run -- COMMAND...",
-		Short: "run a program on the least loaded peer, and show its output",
-		Long: `run submits a task, shows its output while it runs, and ends with its exit code. Ctrl-C
-cancels the task. Its program then gets SIGTERM, and has 10 seconds to end. A second Ctrl-C kills it.
-The task is also cancelled if the terminal is closed, or if nobody reads the output any more. With
---detach, the task goes on by itself.
+		Short: "run a program on the least loaded peer",
+		Long: `Run a program as a task on the least loaded peer, show its output, and exit with its exit code.
 
-These exit codes come from dfs:
-    1  the program left files that are lost, or the peer cannot start its sandbox or its interpreter
-  124  the task took longer than --timeout
-  125  run itself failed, the task missed its standard input, or its output is incomplete or mixed
-  126  the program cannot be started
-  127  the peer has no such program
-  130  somebody cancelled the task, or a task named by --after or --after-batch failed
-
-PROGRAM is a script or a WebAssembly module on this machine. It is sent to the peer that runs the task.
-A module or a compiled program of over 60 KiB must be on the drive. It must stay unchanged until the
-task starts. COMMAND is a program that is installed on that peer, or a program on the drive.
-
-The flags of run come before PROGRAM, and those of PROGRAM after --. run refuses a flag in between if
-it may be meant for either.
-
-If your current directory is on the drive, the task works in the same directory. Otherwise it works at
-its first --input, in $DFS_OUT, or in a temporary directory. Without --data, run looks at the current
-directory, --input, --out and the program, in this order. It asks the peer of the first one that lies in
-a mount.
-
-A program that ends with 0 fails if it leaves files in the temporary working directory or in its private
-home, because they are lost. Hidden files, /tmp and ~/go/pkg do not count. With --out, --function,
---cached or -t, the task only gets a note.
-
-Without -i, the task's standard input is empty. If the task reads it, and the input of run has unread
-bytes, run ends with 125. Add </dev/null if these bytes are not meant for the task.
-
-If a task starts again, a pipe or file still gets the standard output of one attempt. If the new attempt
-prints other output, that follows whole, and run ends with 125. With --retries, a pipe or file gets only
-the last attempt's standard output, when the task has ended. Until then it is kept in $TMPDIR.
-
-A script without a #! line runs with python3. If its name ends in .sh, .bash, .slurm or .sbatch, it
-runs with bash. If its name ends in .star, or if you give --runtime starlark, it runs as Starlark.
-
-run obeys the #SBATCH lines of a script for Slurm, and flags overrule them. The script gets Slurm's
-variables, and an srun for steps of one task. So does a .slurm or .sbatch file without such lines. run
-refuses lines that it cannot obey, such as those that ask for GPUs or several nodes.
-
-If the peer of a task goes away, the task starts again. The files that the first attempt wrote are still
-there. So let the program overwrite its output, as ffmpeg does with -y. Also let it write into a new
-directory.
-
---each runs one task for each input. The inputs are the words after :::, the lines of the file after
-::::, or the lines of standard input. The output of find -print0 works too. With several lists, it runs
-one task for each combination. A list after :::+ or ::::+ is paired with the list before it instead, and
-must have the same length. The output of a task appears when the task has ended.
-
---each replaces these placeholders in the arguments, and in --input, --out and --log:
-  {}    the input; with several lists, one argument for each list
-  {.}   the input without its extension
-  {/}   the last part of the input's path
-  {//}  the input's directory
-  {/.}  the last part without its extension
-  {2}   the input from the second list; likewise {2.}, {2/}, {2//} and {2/.}
-  {#}   the task's number
-
-If there is no placeholder, the inputs become the last arguments. ${#} and ${1} are passed on unchanged.
-So are {%}, {= =}, a lone > or |, and {3} if there are fewer than three lists, but these cause a warning.
-Unlike in GNU parallel, blank lines are not inputs, and a name such as .profile has no extension.
-
---each and --array end with a summary, and with a command that repeats the failed tasks with the same
-numbers.
-
-With -n, each task gets several inputs as its last arguments. It gets fewer if its command line is full.
-This is much cheaper for short commands. You cannot use placeholders with -n. If a task fails, all its
-inputs count as failed. --json lists them as "inputs".
-
-This example runs a file that has a shell command on each line:
-  dfsctl run --each -- bash -c 'eval "$1"' bash :::: commands.txt
-
-With --json, the output of the task goes to standard error. When the task has ended, run prints the
-document of "dfsctl task info" to standard output. With --array, it prints one document, which lists
-those of all tasks under "tasks". With --each, an entry of that list has the fields input, id, state and
-exit_code. It also has the field restarted after a second attempt, and any notes of dfs. With several
-lists, the field inputs has one input from each. With --dry-run, an entry has the fields input, number,
-command, out and log.`,
+PROGRAM is a local script or WebAssembly module, which is sent to the peer. COMMAND is a program that is installed on
+the peer or stored on the drive. Ctrl-C cancels the task.`,
+		Annotations: cli.Topics(runTopics),
 		Example: `  dfsctl run --function main --args '[5]' sq.py
   cd ~/dfs/films && mkdir one && dfsctl run -- ffmpeg -y -i in.mkv one/in.mp4
   mkdir all && dfsctl run --each -- ffmpeg -y -i {} all/{/.}.mp4 ::: *.mkv
   dfsctl run --each train.py -- --rate {1} --seed {2} ::: 0.1 0.01 ::: 1 2 3
-  dfsctl run -it -- bash                     a shell on the least loaded peer`,
+  dfsctl run -it -- bash    # an interactive shell`,
 	}
 
 	c.Args = func(c *cobra.Command, args []string) error {
@@ -140,28 +64,29 @@ command, out and log.`,
 	flags := &taskFlags{}
 	flags.register(c)
 	_ = c.RegisterFlagCompletionFunc("peer", x.PeerNames) // fails only for an unknown flag
-	detach := c.Flags().Bool("detach", false, "print the task's id and end")
-	stdin := c.Flags().BoolP("stdin", "i", false, "send it standard input")
+	detach := c.Flags().Bool("detach", false, "print the task's ID and leave it running")
+	stdin := c.Flags().BoolP("stdin", "i", false, "forward standard input")
 	terminal := c.Flags().BoolP("terminal", "t", false,
-		"give it this terminal; Ctrl-C goes to the program")
+		"attach this terminal; Ctrl-C goes to the program")
 	c.MarkFlagsMutuallyExclusive("detach", "stdin")
 	c.MarkFlagsMutuallyExclusive("detach", "terminal")
 
-	each := c.Flags().Bool("each", false, "run a task for each file or line; {} stands for it")
+	each := c.Flags().Bool("each", false, "run one task per input, which replaces {}")
 	var eachOpts taskPerInputFlags
 	c.Flags().Uint16VarP(&eachOpts.jobs, "jobs", "j", 0,
-		"with --each: at most so many tasks at once (default: one for each CPU)")
+		"with --each: maximum concurrent tasks (default: one per CPU)")
 	c.Flags().Uint16VarP(&eachOpts.maxArgs, "max-args", "n", 0,
-		"with --each: append up to so many inputs to each command, as xargs does")
-	c.Flags().BoolVar(&eachOpts.dryRun, "dry-run", false, "with --each: print the commands, and run nothing")
+		"with --each: maximum inputs per command, as in xargs")
+	c.Flags().BoolVar(&eachOpts.dryRun, "dry-run", false, "with --each: only print the commands")
 	c.Flags().StringVar(&eachOpts.numbers, "numbers", "",
-		"with --each: the inputs' numbers for {#}, such as 2,5-7, or @FILE with that text (default: from 1)")
+		"with --each: values for {#}, such as 2,5-7, or @FILE (default: from 1)")
 	for _, other := range []string{"array", "function", "stdin", "terminal"} {
 		c.MarkFlagsMutuallyExclusive("each", other)
 	}
 	c.MarkFlagsMutuallyExclusive("detach", "jobs")
 	c.MarkFlagsMutuallyExclusive("key", "jobs")
 	c.MarkFlagsMutuallyExclusive("max-args", "numbers")
+	cli.GroupFlags(c.Flags(), runFlagGroups)
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		args, err := takeLooseTaskIDs(c)

@@ -28,8 +28,8 @@ func (f *taskFlags) register(c *cobra.Command) {
 	flags := c.Flags()
 	req := &f.req
 	flags.StringVar(&req.Function, "function", "",
-		"call this function of PROGRAM; its result is the last line on standard output, as JSON")
-	f.addTextFlag(flags, "args", "[]", "arguments of the function: a JSON array", func(text string) error {
+		"call this function of PROGRAM, and print its result last, as JSON")
+	f.addTextFlag(flags, "args", "[]", "the function's arguments, as a JSON array", func(text string) error {
 		req.Args = json.RawMessage(text)
 		if !json.Valid(req.Args) || !strings.HasPrefix(strings.TrimSpace(text), "[") {
 			return fault.New("run", fault.Invalid, "--args is a JSON array, such as '[5, \"five\"]'")
@@ -37,17 +37,17 @@ func (f *taskFlags) register(c *cobra.Command) {
 		return nil
 	})
 
-	flags.StringVar(&req.Label, "name", "", "label of the task or batch in lists (default: the name of the program)")
+	flags.StringVar(&req.Label, "name", "", "label in task lists (default: the program's name)")
 	flags.StringVar(&req.Runtime, "runtime", "auto",
 		strings.Join(plane.Runtimes, ", ")+"; auto runs scripts with python3")
-	flags.Int64Var(&req.Priority, "priority", 0, "higher runs first")
+	flags.Int64Var(&req.Priority, "priority", 0, "higher values run first")
 	f.addTextFlag(flags, "estimate", "",
-		"expected running time, such as 10s, for the discipline sjf "+
-			"(default: the time it took before)", parseInto(&req.Estimate, parseOptionalDuration))
-	flags.Uint64Var(&req.Retries, "retries", 0, "how often to try again after a failure, with growing pauses")
-	f.addTextFlag(flags, "timeout", "", "how long it may run; exit code 124 if it takes longer (default: no limit)",
+		"expected run time for sjf scheduling, such as 10s (default: the "+
+			"previous run time)", parseInto(&req.Estimate, parseOptionalDuration))
+	flags.Uint64Var(&req.Retries, "retries", 0, "number of retries after a failure, with backoff")
+	f.addTextFlag(flags, "timeout", "", "run time limit; exit code 124 if exceeded (default: none)",
 		parseInto(&req.Timeout, parseOptionalDuration))
-	f.addTextFlag(flags, "grace", "", "time until SIGKILL, after SIGTERM or the program's end (default: 10s)",
+	f.addTextFlag(flags, "grace", "", "delay before SIGKILL, after SIGTERM or the program's exit (default: 10s)",
 		func(text string) error {
 			d, err := parseOptionalDuration(text)
 			req.Grace = d
@@ -57,18 +57,18 @@ func (f *taskFlags) register(c *cobra.Command) {
 			return err
 		})
 
-	f.addTextFlag(flags, "cpu", "", "CPU time it may use (default: no limit)",
+	f.addTextFlag(flags, "cpu", "", "CPU time limit (default: none)",
 		parseInto(&req.CPU, parseOptionalDuration))
 	f.addTextFlag(flags, "cpus", "",
-		"CPUs it takes on one machine, in DFS_CPUS; if given, also in OMP_NUM_THREADS (default: 1)",
+		"CPUs on one machine; sets DFS_CPUS and, if given, OMP_NUM_THREADS (default: 1)",
 		parseInto(&req.CPUs, parseCPUs))
-	f.addTextFlag(flags, "memory", "", "memory it may use and reserves, such as 2G (default: 512M, not reserved)",
+	f.addTextFlag(flags, "memory", "", "memory to reserve and limit, such as 2G (default: 512M, not reserved)",
 		func(text string) (err error) {
 			f.isMemoryBare = lacksUnit(text)
 			req.Memory, err = human.ParseSize(text)
 			return err
 		})
-	f.addTextFlag(flags, "output", "", "bytes it may write to its output (default: 64M)",
+	f.addTextFlag(flags, "output", "", "output size limit (default: 64M)",
 		parseInto(&req.Output, human.ParseSize))
 
 	human.Keyword.ApplyTo(flags, "runtime")
@@ -76,22 +76,22 @@ func (f *taskFlags) register(c *cobra.Command) {
 	human.Timeout.ApplyTo(flags, "timeout", "cpu")
 	human.Size.ApplyTo(flags, "memory", "output")
 
-	flags.BoolVar(&req.Network, "network", false, "let it use the network")
+	flags.BoolVar(&req.Network, "network", false, "allow network access")
 	flags.StringVar(&req.Peer, "peer", "",
-		"run it on this peer, and wait while that is away (default: the least loaded)")
-	flags.BoolVar(&req.Once, "at-most-once", false, "if its peer is lost, fail instead of running again")
+		"run on this peer, waiting while it is offline")
+	flags.BoolVar(&req.Once, "at-most-once", false, "fail instead of restarting if the peer is lost")
 	flags.BoolVar(&req.Confidential, "confidential", false,
-		"run it on this peer, and show no other peer its program and arguments")
+		"run on this peer, hiding program and arguments from other peers")
 	f.addDependencyFlags(flags)
 	flags.StringVar(&f.paths.logFile, "log", "",
-		"file on the drive to which each attempt appends its output, without a limit; "+
-			"%j is the task's id and %x its name; with --array, {} or %a is the number, and %A the first id")
+		"append all output to this file on the drive; %j is the task's ID, %x its name; with --array, {} or %a "+
+			"is the number, %A the first ID")
 	flags.StringVar(&f.paths.outDir, "out", "",
-		"directory on the drive for the files that the task wrote into $DFS_OUT, copied when it has succeeded")
+		"directory on the drive to which $DFS_OUT is copied on success")
 	flags.StringArrayVar(&f.paths.inputs, "input", nil,
-		"file or directory on the drive that it reads; peers that have its blocks are preferred")
+		"path on the drive that the task reads; peers that store it are preferred")
 
-	claims := flags.StringSlice("claim", nil, "NAME=NUMBER of the bank's resources, held while it runs")
+	claims := flags.StringSlice("claim", nil, "NAME=NUMBER of bank resources to hold while running")
 	f.parsers = append(f.parsers, func() (err error) {
 		if len(*claims) > 0 {
 			req.Claims, err = parseAmounts(human.JoinNumbers(*claims))
@@ -100,11 +100,11 @@ func (f *taskFlags) register(c *cobra.Command) {
 	})
 
 	f.addTextFlag(flags, "array", "",
-		"numbers such as 1-100, 2,5,7 or 10-20:2: submit a task for each, with the number in DFS_INDEX; "+
-			"1-100%4 runs at most 4 at once", parseInto(&req.Array, parseArray))
+		"one task per number (DFS_INDEX), such as 1-100, 2,5,7 or 10-20:2; 1-100%4 runs at "+
+			"most 4 at once", parseInto(&req.Array, parseArray))
 	cached := flags.Bool("cached", false,
-		"accept an earlier result of the same program, arguments and inputs; "+
-			"=false: never (default: only if it is certain to be the same)")
+		"reuse the result of the same program, arguments and inputs; =false: never (default: only if "+
+			"certainly identical)")
 	f.parsers = append(f.parsers, func() error {
 		if flags.Changed("cached") {
 			req.Cached = cached
@@ -112,15 +112,15 @@ func (f *taskFlags) register(c *cobra.Command) {
 		return nil
 	})
 
-	flags.StringVar(&req.Key, "key", "", "submit nothing if a task was submitted under this key before")
-	flags.StringArrayVar(&req.Env, "env", nil, "NAME=VALUE for its environment; NAME alone passes your value")
+	flags.StringVar(&req.Key, "key", "", "idempotency key: submit nothing if it was used before")
+	flags.StringArrayVar(&req.Env, "env", nil, "set NAME=VALUE in the environment; NAME alone passes your value")
 }
 
 // addDependencyFlags adds --after and --after-batch. pflag's own lists would drop all ids after the first line.
 func (f *taskFlags) addDependencyFlags(flags *pflag.FlagSet) {
-	after := flags.StringArray("after", nil, "ids of tasks that have to succeed first")
+	after := flags.StringArray("after", nil, "IDs of tasks that must succeed first")
 	afterBatch := flags.StringArray("after-batch", nil,
-		"id of a task whose whole batch (of --each, --array or task batch) has to succeed first")
+		"ID of a task whose whole batch must succeed first")
 
 	f.parsers = append(f.parsers, func() (err error) {
 		f.req.After, err = splitTaskIDs("--after", *after)

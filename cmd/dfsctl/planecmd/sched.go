@@ -32,7 +32,7 @@ func schedCmd() *cobra.Command {
 		Args:      cobra.ExactArgs(1),
 		ValidArgs: []string{"fcfs", "sjf", "priority", "rr", "mlfq"},
 	}
-	quantum := human.Duration.Flag(set.Flags(), "quantum", "", "rr, mlfq: how long a task's turn is (default 50ms)")
+	quantum := human.Duration.Flag(set.Flags(), "quantum", "", "rr, mlfq: length of a time slice (default 50ms)")
 	aging := human.Duration.OrOff("0").Flag(set.Flags(), "aging", "",
 		"priority: a task that has waited this long gains one step of priority (default 10s; 0 never)")
 	set.RunE = func(c *cobra.Command, args []string) (err error) {
@@ -51,7 +51,7 @@ func schedCmd() *cobra.Command {
 		return callAndPrint(c, "sched/set", req, func(w io.Writer, d control.Done) { fmt.Fprintln(w, d.Name) })
 	}
 
-	queue := &cobra.Command{Use: "queue", Short: "running and waiting tasks, in order", Args: cobra.NoArgs}
+	queue := &cobra.Command{Use: "queue", Short: "list running and waiting tasks in order", Args: cobra.NoArgs}
 	queue.RunE = func(c *cobra.Command, _ []string) error {
 		return callAndPrint(c, "sched/queue", struct{}{}, func(w io.Writer, q control.RunQueue) {
 			fmt.Fprintf(w, "%d wait, %d run; %s\n", q.Pending, q.Running, q.Discipline)
@@ -69,8 +69,10 @@ func schedCmd() *cobra.Command {
 		})
 	}
 
-	discipline := cli.Group(&cobra.Command{Use: "discipline", Short: "the order in which tasks run"}, get, set)
-	return cli.Group(&cobra.Command{Use: "sched", Short: "how tasks are scheduled"}, discipline, queue, schedCacheCmd(),
+	discipline := cli.Group(&cobra.Command{Use: "discipline", Short: "show or set the order in which tasks run"},
+		get, set)
+	return cli.Group(&cobra.Command{Use: "sched", Short: "inspect and configure the task scheduler"},
+		discipline, queue, schedCacheCmd(),
 		schedCompareCmd(), schedGanttCmd())
 }
 
@@ -86,14 +88,14 @@ func schedCacheCmd() *cobra.Command {
 
 	get := &cobra.Command{
 		Use:   "get",
-		Short: "how many results are kept, and how often they were used again",
+		Short: "show the number of cached results and hits",
 		Args:  cobra.NoArgs,
 	}
 	get.RunE = func(c *cobra.Command, _ []string) error { return callAndPrint(c, "cache/get", struct{}{}, show) }
 
-	set := &cobra.Command{Use: "set", Short: "change how many results are kept, and how long", Args: cobra.NoArgs}
+	set := &cobra.Command{Use: "set", Short: "change the cache's size and lifetime", Args: cobra.NoArgs}
 	req := control.Results{}
-	set.Flags().Uint64Var(&req.Most, "entries", 100, "how many results are kept; 0: none, so that every task runs")
+	set.Flags().Uint64Var(&req.Most, "entries", 100, "maximum number of results; 0 disables the cache")
 	keep := human.Retention.Flag(set.Flags(), "keep", "1h", "how long they are kept")
 	set.RunE = func(c *cobra.Command, _ []string) (err error) {
 		req.Fresh, err = parseOptionalDuration(*keep)
@@ -105,22 +107,22 @@ func schedCacheCmd() *cobra.Command {
 
 	return cli.Group(&cobra.Command{
 		Use:   "cache",
-		Short: "results of earlier tasks that are used again",
-		Long: `cache keeps results of tasks, so that a function does not run twice with the same arguments.
-This happens by itself for functions whose result depends on the program and the arguments
-alone: functions in Python that import nothing and use only pure builtins and methods, and
-functions in Starlark that used no clock and no file, called nothing outside and printed
-nothing. "dfsctl run --cached" promises the same for any other task; "--cached=false" runs a
-task in any case.`,
+		Short: "manage the cache of task results",
+		Long: `Manage the cache of task results, which keeps a function from running twice with the same arguments.
+
+Caching is automatic if the result depends only on the program and its arguments. That covers Python functions that
+import nothing and use only pure builtins and methods, and Starlark functions that used no clock or file, made no
+outside call and printed nothing. "dfsctl run --cached" declares any other task cacheable, and "--cached=false" always
+runs it.`,
 	}, get, set)
 }
 
 // addHistoryFlags adds the flags that select ended tasks.
 func addHistoryFlags(c *cobra.Command, f *control.TaskFilter, defaultLimit uint64) (svg *string) {
-	c.Flags().Uint64Var(&f.Limit, "limit", defaultLimit, "how many of the newest tasks to look at")
+	c.Flags().Uint64Var(&f.Limit, "limit", defaultLimit, "number of recent tasks to include")
 	c.Flags().StringVar(&f.Peer, "peer", "", "only tasks that ran on this peer")
 	human.Duration.Flag(c.Flags(), "since", "",
-		"only tasks that have ended within this time, such as 1h (default: all)")
+		"only tasks that finished within this time, such as 1h (default: all)")
 	return peerconf.PathFlag(c.Flags(), "svg", "", "also draw a picture into this file")
 }
 

@@ -23,11 +23,11 @@ import (
 func schedCompareCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "compare",
-		Short: "simulate the tasks that ran, under every discipline",
-		Long: `compare simulates the tasks that have ended under every discipline, and shows how long they
-would have waited. It uses the times at which they were submitted and how long each ran, and as
-many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times are left out.
-"dfsctl sim sched --compare" does the same for a trace.`,
+		Short: "replay past tasks under every discipline",
+		Long: `Replay finished tasks under every scheduling discipline, and show how long they would have waited.
+
+The simulation uses their real submission and run times, and as many CPUs as the cluster runs tasks at once. A tick is
+a millisecond, and idle periods are left out. "dfsctl sim sched --compare" does the same for a trace.`,
 		Args: cobra.NoArgs,
 	}
 
@@ -35,9 +35,9 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 	svg := addHistoryFlags(c, &filter, plane.TasksRemembered)
 	cpus := c.Flags().Int("cpus", 0, "CPUs that share the tasks (default: as many as the peers have slots)")
 	quantum := human.Duration.Flag(c.Flags(), "quantum", "",
-		"how long a turn is (default: as in the cluster; longer if there were too many turns)")
+		"length of a time slice (default: the cluster's; longer if there were too many slices)")
 	gantt := c.Flags().Bool("gantt", true,
-		"draw which task has which CPU when, or how many tasks wait if they are many")
+		"draw a Gantt chart, or for many tasks the number waiting")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		q, err := parseOptionalDuration(*quantum)

@@ -69,16 +69,16 @@ const (
 func schedGanttCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "gantt",
-		Short: "draw which tasks ran when on each peer",
+		Short: "draw a Gantt chart of each peer's tasks",
 		Args:  cobra.NoArgs,
-		Long: `gantt draws the newest tasks over time, a row for each task that a peer ran at the same time. Of many
-tasks it draws how many ran on each peer. The drawing is as wide as the terminal.`,
+		Long: `Draw a Gantt chart of the newest tasks at the terminal's width, with one row per concurrent task on
+each peer. For many tasks, it shows how many ran on each peer instead.`,
 	}
 
 	filter := control.TaskFilter{}
 	svg := addHistoryFlags(c, &filter, 30)
-	allTasks := c.Flags().Bool("all", false, "look at all tasks that the cluster remembers")
-	withRunning := c.Flags().Bool("running", false, "also draw the tasks that run now")
+	allTasks := c.Flags().Bool("all", false, "include all tasks in the history")
+	withRunning := c.Flags().Bool("running", false, "include running tasks")
 	c.MarkFlagsMutuallyExclusive("all", "limit")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {

@@ -17,19 +17,17 @@ import (
 func semCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "sem",
-		Short: "semaphores that the whole cluster shares",
-		Long: `sem has counting and binary semaphores for the whole cluster. Processes get permits in the order
-in which they asked, on whatever peer they are.
+		Short: "use cluster-wide semaphores",
+		Long: `Use cluster-wide counting and binary semaphores. Processes get permits in the order of their
+requests, on any peer.
 
-A grant belongs to a process of this machine and is given back when that process ends. The
-process is dfsctl itself while "sem wait NAME -- COMMAND" runs, and otherwise the process that
-called dfsctl. In scripts, say --pid $$, because the caller may be a subshell or a pipeline that
-ends at once. With --hold a grant belongs to no process and lasts for the given time.
+A grant belongs to a local process, and is released when that process exits. The process is dfsctl itself while "sem
+wait NAME -- COMMAND" runs, and otherwise the caller of dfsctl. In scripts, pass --pid $$, because the caller may be a
+short-lived subshell or pipeline. With --hold, a grant has no process and lasts for the given time.
 
-If this machine fails, its grants are given back after 15 s. A process that was only paused may
-continue after that and believe that it still holds its permit. Fencing tokens protect against
-this: every grant has a token, later grants have higher ones, and "kv set --fence NAME:TOKEN"
-changes nothing once the grant is over.`,
+If this machine fails, its grants are released after 15 s, so a process that was merely paused may wrongly believe
+that it still holds a permit. Fencing tokens guard against this: each grant has a higher token than the last, and "kv
+set --fence NAME:TOKEN" changes nothing once that grant has ended.`,
 	}, semCreateCmd(), semWaitCmd(), semSignalCmd(), semInfoCmd(), semListCmd(), semDeleteCmd())
 }
 
@@ -43,8 +41,8 @@ func semNames(doc control.Semaphores) (names []string) {
 var completeSem = newCompleter("sem/list", semNames)
 
 func semCreateCmd() *cobra.Command {
-	c := &cobra.Command{Use: "create NAME", Short: "make a semaphore", Args: cobra.ExactArgs(1)}
-	permits := c.Flags().Uint64("permits", 1, "how many may hold it at once")
+	c := &cobra.Command{Use: "create NAME", Short: "create a semaphore", Args: cobra.ExactArgs(1)}
+	permits := c.Flags().Uint64("permits", 1, "number of permits")
 	binary := c.Flags().Bool("binary", false, "a binary semaphore: never more than one permit")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		req := control.SemaphoreAsk{Name: args[0], Permits: *permits, Binary: *binary}
@@ -72,7 +70,7 @@ type lockLifetimeFlags struct {
 
 func addLockLifetimeFlags(c *cobra.Command) lockLifetimeFlags {
 	return lockLifetimeFlags{
-		human.Duration.Flag(c.Flags(), "hold", "", "hold it for this time, whichever processes end"),
+		human.Duration.Flag(c.Flags(), "hold", "", "hold it for this time, even if processes exit"),
 		c.Flags().String("as", "",
 			"the process's name in \"dfsctl deadlock\" (default: this machine's name and the pid)"),
 		c.Flags().Int("pid", 0, "process that the grant belongs to (default: the one that called dfsctl)"),
@@ -112,15 +110,14 @@ func semWaitCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "wait NAME [-- COMMAND...]",
 		Short: "wait for a permit, and hold it",
-		Long: `wait returns when it has a permit, and prints the token of the grant. Exit code 5: --timeout has
-passed. Exit code 4: it would have had to wait and --try was given, or waiting would be a
-deadlock and --refuse-deadlock was given.
+		Long: `Wait for a permit, and print the grant's token. With COMMAND, run it with the token in DFS_TOKEN,
+release the permit, and exit with COMMAND's exit code.
 
-With a COMMAND, it runs COMMAND with the token in DFS_TOKEN, gives the permit back, and ends
-with the exit code of COMMAND. If COMMAND calls dfsctl, both are one process in "dfsctl deadlock".
+Exit code 5 means that --timeout expired. Exit code 4 means that --try would have had to wait, or that
+--refuse-deadlock found a deadlock. If COMMAND calls dfsctl, "dfsctl deadlock" treats both as one process.
 
-With --consume the permit never returns, as with P() of the textbooks, also if COMMAND fails.
-Only "sem signal --add" adds a new one. No grant is left, so there is no token.`,
+With --consume, as with the textbook P(), the permit is never released, even if COMMAND fails, and only "sem signal
+--add" adds a new one. There is then no grant and no token.`,
 		Example: `  dfsctl sem wait printer -- lpr report.ps
   token=$(dfsctl sem wait printer --pid $$); lpr report.ps; dfsctl sem signal printer --token $token
   dfsctl sem wait items --consume`,
@@ -129,9 +126,9 @@ Only "sem signal --add" adds a new one. No grant is left, so there is no token.`
 	}
 
 	req := control.SemaphoreAsk{}
-	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: forever)")
 	c.Flags().Uint64Var(&req.Permits, "permits", 1, "how many permits to take at once")
-	c.Flags().BoolVar(&req.Consume, "consume", false, "use the permit up, as a consumer does")
+	c.Flags().BoolVar(&req.Consume, "consume", false, "consume the permit instead of holding it")
 	c.Flags().BoolVar(&req.Try, "try", false, "do not wait")
 	c.Flags().BoolVar(&req.Avoid, "refuse-deadlock", false, "fail instead of waiting if that would be a deadlock")
 	hold := addLockLifetimeFlags(c)
@@ -193,18 +190,19 @@ func addSemHint(err error) error {
 func semSignalCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "signal NAME",
-		Short: "give a permit back",
-		Long: `signal gives back the grant with --token, or else the newest grant of the process that called
-dfsctl; exit code 7 if that grant is over. --add adds a permit that nobody held, as a producer
-does.`,
+		Short: "release a permit",
+		Long: `Release the grant named by --token, or else the calling process's newest grant. Exit with code 7 if
+that grant has already ended.
+
+--add instead adds a permit that nobody held, as a producer does.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeSem,
 	}
 
 	req := control.SemaphoreAsk{}
-	c.Flags().Uint64Var(&req.Token, "token", 0, "the token of the grant to give back")
+	c.Flags().Uint64Var(&req.Token, "token", 0, "token of the grant to release")
 	c.Flags().BoolVar(&req.Add, "add", false, "add a permit instead")
-	c.Flags().Uint64Var(&req.Permits, "permits", 1, "with --add: how many")
+	c.Flags().Uint64Var(&req.Permits, "permits", 1, "with --add: number of permits")
 	c.Flags().StringVar(&req.Hold.Owner, "as", "", "the process's name")
 	c.Flags().IntVar(&req.Hold.PID, "pid", 0, "the process (default: the one that called dfsctl)")
 
@@ -235,7 +233,7 @@ does.`,
 func semInfoCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:               "info NAME",
-		Short:             "the holders of a semaphore, and who waits",
+		Short:             "show a semaphore's holders and waiters",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeSem,
 	}
@@ -259,7 +257,7 @@ func semInfoCmd() *cobra.Command {
 }
 
 func semListCmd() *cobra.Command {
-	c := &cobra.Command{Use: "list", Short: "all semaphores", Args: cobra.NoArgs}
+	c := &cobra.Command{Use: "list", Short: "list all semaphores", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		return callAndPrint(c, "sem/list", struct{}{}, func(w io.Writer, d control.Semaphores) {
 			fmt.Fprintln(w, "SEMAPHORE\tPERMITS\tFREE\tHOLD\tWAIT")
@@ -278,7 +276,7 @@ func semDeleteCmd() *cobra.Command {
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeSem,
 	}
-	force := c.Flags().Bool("force", false, "delete it in any case: waiting processes get an error, and grants end")
+	force := c.Flags().Bool("force", false, "remove it anyway: waiters get an error, and grants end")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		doc, err := callPlane[control.Done](c, "sem/delete", control.SemaphoreAsk{Name: args[0], Force: *force})
 		if fault.KindOf(err) == fault.Conflict {

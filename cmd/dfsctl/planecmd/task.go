@@ -22,9 +22,10 @@ import (
 func (x *SubcommandFactory) taskCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "task",
-		Short: "the tasks of the cluster: programs that wait, run or have ended",
-		Long: `task shows and controls the tasks that "dfsctl run" submitted. The cluster remembers the newest
-10,000 tasks that have ended. Only the peer that ran a task keeps its output.`,
+		Short: "list and control tasks",
+		Long: `List and control the tasks that "dfsctl run" submitted.
+
+The cluster remembers the last 10,000 finished tasks. A task's output is kept only on the peer that ran it.`,
 	}, taskListCmd(), x.taskInfoCmd(), taskLogsCmd(), TaskWhyCmd(), withBatchFlag(taskCancelCmd(), x.cancelBatch),
 		withBatchFlag(taskRetryCmd(), retryBatch), taskMoveCmd(), withBatchFlag(taskWaitCmd(), x.waitBatch),
 		taskHistoryCmd(), taskStatsCmd(), x.taskBatchCmd())
@@ -52,7 +53,7 @@ func newTaskQueryCmd(use, short, verb string, text func(io.Writer, control.TaskI
 
 func (x *SubcommandFactory) taskInfoCmd() *cobra.Command {
 	var c *cobra.Command
-	c = newTaskQueryCmd("info", "all that is known of a task", "task/info", func(w io.Writer, t control.TaskInfo) {
+	c = newTaskQueryCmd("info", "show a task's details", "task/info", func(w io.Writer, t control.TaskInfo) {
 		fmt.Fprintf(w, "%s is %s\n", t.ID, t.State)
 		fmt.Fprintf(w, "name\t%s\nowner\t%s at %s\nattempt\t%d\npeer\t%s\n", cli.Printable(t.Name), t.ShownOwner(),
 			t.Home, t.Attempt, orDash(t.Peer))
@@ -137,7 +138,7 @@ func formatEnding(t control.TaskInfo) string {
 
 // TaskWhyCmd makes `task why`.
 func TaskWhyCmd() *cobra.Command {
-	return newTaskQueryCmd("why", "why a task waits, peer by peer, or why it runs where it does", "task/info",
+	return newTaskQueryCmd("why", "explain, peer by peer, why a task waits or runs where it does", "task/info",
 		func(w io.Writer, t control.TaskInfo) {
 			fmt.Fprintf(w, "%s is %s\n", t.ID, t.State)
 			for _, r := range t.Reasons {
@@ -149,13 +150,13 @@ func TaskWhyCmd() *cobra.Command {
 func taskCancelCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cancel ID",
-		Short: "end a task; returns when nothing of it runs any more",
+		Short: "cancel a task, and wait until it has stopped",
 		Args:  cobra.ExactArgs(1),
-		Long: `cancel sends SIGTERM to the program of a task, so that it can clean up. What has not ended after 10 s,
-or --grace, is killed.
+		Long: `Cancel a task. Its program gets SIGTERM so that it can clean up, and is killed after 10 s or
+--grace.
 
-A task that was cancelled because it follows a failed one can be cancelled again. A retry of the failed
-task then does not revive it.`,
+If a task was cancelled because it depends on a failed one, cancel it again to keep a retry of the failed task from
+reviving it.`,
 		ValidArgsFunction: completeTask,
 	}
 
@@ -180,7 +181,7 @@ task then does not revive it.`,
 func taskMoveCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:               "move ID PEER",
-		Short:             "continue a task on another peer, from its last checkpoint if it made any",
+		Short:             "move a task to another peer, resuming from its last checkpoint if any",
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: completeTask,
 	}
@@ -196,14 +197,15 @@ func taskMoveCmd() *cobra.Command {
 func taskWaitCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "wait ID",
-		Short: "wait until a task has ended; the exit code is the task's",
-		Long: `wait returns when a task has ended, with the task's exit code. It prints the task's error, and
-the notes of dfs about it, for example that files were lost. With --batch, it names the inputs
-that have failed or have a note.`,
+		Short: "wait for a task, and exit with its exit code",
+		Long: `Wait for a task to finish, and exit with its exit code.
+
+wait prints the task's error and any notes from dfs, for example about lost files. With --batch, it lists the inputs
+that failed or have a note.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeTask,
 	}
-	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: forever)")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		waitLimit, err := parseOptionalDuration(*timeout)
 		if err != nil {
@@ -238,7 +240,7 @@ that have failed or have a note.`,
 func taskLogsCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:               "logs ID",
-		Short:             "the output of a task",
+		Short:             "print a task's output",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeTask,
 	}
@@ -290,11 +292,11 @@ func taskLogsCmd() *cobra.Command {
 func taskHistoryCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "history",
-		Short: "tasks that have ended, the newest last: owner, program and peer",
+		Short: "list finished tasks, newest last",
 		Args:  cobra.NoArgs,
 	}
 	f := control.TaskFilter{}
-	c.Flags().Uint64Var(&f.Limit, "limit", 100, "how many of the newest tasks")
+	c.Flags().Uint64Var(&f.Limit, "limit", 100, "number of recent tasks to list")
 	c.Flags().StringVar(&f.State, "state", "", "only tasks that are done, failed or cancelled")
 	c.Flags().StringVar(&f.Owner, "owner", "", "only tasks of this user")
 	c.Flags().StringVar(&f.Peer, "peer", "", "only tasks that ran on this peer")
@@ -308,7 +310,7 @@ func taskHistoryCmd() *cobra.Command {
 func taskStatsCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "stats",
-		Short: "waiting, execution and turnaround times, by peer and in total",
+		Short: "show waiting, execution and turnaround times, per peer and in total",
 		Args:  cobra.NoArgs,
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {

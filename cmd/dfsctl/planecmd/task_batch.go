@@ -14,7 +14,7 @@ import (
 
 // withBatchFlag adds the flag --batch to a command for one task. With the flag, runBatch runs in place of the command.
 func withBatchFlag(c *cobra.Command, runBatch func(*cobra.Command, control.Siblings) error) *cobra.Command {
-	batch := c.Flags().Bool("batch", false, "all tasks that were submitted with ID, by --each, --array or task batch")
+	batch := c.Flags().Bool("batch", false, "all tasks in ID's batch (from --each, --array or task batch)")
 	if c.Flags().Lookup("grace") != nil {
 		c.MarkFlagsMutuallyExclusive("batch", "grace")
 	}

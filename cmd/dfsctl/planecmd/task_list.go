@@ -18,15 +18,16 @@ const taskTableHeader = "ID\tSTATE\tNAME\tPEER\tATTEMPT\tWAITED\tRAN\tOWNER"
 func taskListCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list",
-		Short: "tasks that wait or run",
+		Short: "list waiting and running tasks",
 		Args:  cobra.NoArgs,
-		Long: `list shows the tasks that wait or run. On a terminal, a batch has one line, with the id of its
-oldest task and the longest times. Members of a task group see only their own tasks, and on
-standard error how many each owner has.`,
+		Long: `List the waiting and running tasks. On a terminal, each batch takes one line, with its oldest task's
+ID and the longest times.
+
+Members of a task group see only their own tasks, plus a count per owner on standard error.`,
 	}
 	var page control.TaskPage
-	c.Flags().Uint64Var(&page.Limit, "limit", 0, "at most this many, the oldest (default: all)")
-	expand := c.Flags().Bool("expand", false, "a line for each task of a batch, also on a terminal")
+	c.Flags().Uint64Var(&page.Limit, "limit", 0, "list only the oldest N tasks (default: all)")
+	expand := c.Flags().Bool("expand", false, "list each task of a batch, even on a terminal")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		doc, err := callPlane[control.Tasks](c, "task/list", page)

@@ -18,29 +18,28 @@ import (
 func taskRetryCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "retry ID",
-		Short: "run a task again that failed or was cancelled",
-		Long: `retry makes a failed or cancelled task pending again, with the same id. The task waits for its --after
-and --after-batch again. If one of those tasks has failed, was cancelled or has left the history, retry
-refuses. So retry the earlier tasks first.
+		Short: "rerun a failed or cancelled task",
+		Long: `Requeue a failed or cancelled task under the same ID.
 
-retry also revives and lists the same owner's tasks that were cancelled because they follow this one. To
-keep such a follower from running, cancel it first. Only followers with --detach or --key, and without
-standard input, are revived. Without flags, a retry of a pending or revived task changes nothing, and
-exits with 0.
+The task waits for its --after and --after-batch dependencies again. retry refuses if one of them has failed, was
+cancelled or has left the history, so retry earlier tasks first.
 
-A retry runs the text that the script had when it was submitted. After you have edited the script, submit
-it again with dfsctl run.
+retry also revives and lists the same owner's tasks that were cancelled because they depend on this one, provided that
+they used --detach or --key and no standard input. To keep such a task from running, cancel it first. Without flags,
+retrying a pending or revived task changes nothing and exits with code 0.
 
---memory, --timeout and --cpus replace these limits of the task, or with --batch of each task that runs
-again. Such a retry counts against a quota like a new task.`,
+A retry runs the script as it was submitted, so after editing it, use "dfsctl run" instead.
+
+--memory, --timeout and --cpus replace the task's limits, or with --batch those of each retried task. Such a retry
+counts against quotas like a new task.`,
 		Example: `  dfsctl task retry --batch --memory 4G 17`,
 		Args:    cobra.ExactArgs(1),
 	}
 
 	c.Flags().Bool("now", false, "run it anyway, and drop its --after and --after-batch")
-	human.Size.Flag(c.Flags(), "memory", "", "memory it may use and reserves, such as 2G (default: as before)")
-	human.Timeout.Flag(c.Flags(), "timeout", "", "how long it may run; 0 means no limit (default: as before)")
-	c.Flags().String("cpus", "", "CPUs it takes on one machine (default: as before)")
+	human.Size.Flag(c.Flags(), "memory", "", "memory to reserve and limit, such as 2G (default: unchanged)")
+	human.Timeout.Flag(c.Flags(), "timeout", "", "run time limit; 0: none (default: unchanged)")
+	c.Flags().String("cpus", "", "CPUs on one machine (default: unchanged)")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		req, err := retryRequest(c)

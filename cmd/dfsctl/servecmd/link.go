@@ -23,12 +23,12 @@ import (
 const linkEndLayout = "2006-01-02 15:04"
 
 func (x *commands) linkCmd() *cobra.Command {
-	return withStateFlag(cli.Group(&cobra.Command{Use: "link", Short: "share a file or a folder, or collect uploads"},
+	return withStateFlag(cli.Group(&cobra.Command{Use: "link", Short: "share files or collect uploads by link"},
 		x.linkAddCmd(),
-		&cobra.Command{Use: "list", Short: "the links, without their addresses", Args: cobra.NoArgs, RunE: listLinks},
+		&cobra.Command{Use: "list", Short: "list the links, without their URLs", Args: cobra.NoArgs, RunE: listLinks},
 		&cobra.Command{
 			Use:   "remove ID|ADDRESS",
-			Short: "end a link; its files stay",
+			Short: "revoke a link, keeping its files",
 			Args:  cobra.ExactArgs(1),
 			RunE:  removeLink,
 		}))
@@ -37,14 +37,14 @@ func (x *commands) linkCmd() *cobra.Command {
 func (x *commands) linkAddCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add PATH",
-		Short: "make a link, and print its address",
-		Long: `add makes a secret address on your WebDAV server, at which anybody can read PATH without a login. The
-address is printed only now. Visitors see neither snapshots nor the trash. They have at most your rights; with sudo,
-those of the user who typed it.
+		Short: "create a link, and print its URL",
+		Long: `Create a secret URL on your WebDAV server at which anyone can read PATH without a login. The URL is
+printed only once.
 
-With --upload, visitors can only add files to the folder PATH. They list, read and replace nothing.
+Visitors have at most your permissions (under sudo, those of the invoking user), and see neither snapshots nor the
+trash. With --upload, they can only add files to the directory PATH, and cannot list, read or replace any.
 
-With --ask-password or --password-file, visitors also need a password. Programs give it with any user name.`,
+With --ask-password or --password-file, visitors also need a password, which programs can send with any user name.`,
 		Example: `  dfsctl serve link add ~/dfs/photos/wedding --for 30d
   dfsctl serve link add ~/dfs/photos/inbox --upload --limit 2G`,
 		Args: cobra.ExactArgs(1),
@@ -56,7 +56,7 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 	upload := f.Bool("upload", false, "collect uploads")
 	limit := human.Size.Flag(f, "limit", "",
 		"size of all uploads together (default "+human.FormatLimit(access.DefaultLimit)+")")
-	account := f.String("account", "", "for root: the account whose rights apply, or UID:GID")
+	account := f.String("account", "", "for root: the account whose permissions apply, or UID:GID")
 	askPassword := f.Bool("ask-password", false, "ask for a password that visitors must give")
 	peerconf.PathFlag(f, "password-file", "", "file with a password that visitors must give")
 

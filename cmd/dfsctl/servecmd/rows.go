@@ -80,7 +80,7 @@ func (d knownWebDAVServer) isRunning() bool {
 // withStateFlag gives the commands of a group the flag that knownServers reads.
 func withStateFlag(group *cobra.Command) *cobra.Command {
 	for _, c := range group.Commands() {
-		peerconf.PathFlag(c.Flags(), "state", "", "state directory of the server, if that was started with --state")
+		peerconf.PathFlag(c.Flags(), "state", "", "the server's state directory, if it was started with --state")
 	}
 	return group
 }

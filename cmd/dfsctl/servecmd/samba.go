@@ -23,9 +23,11 @@ import (
 func (x *commands) sambaCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "samba DIR --print",
-		Short: "print a share for Samba, with snapshots as Previous Versions",
-		Long: `samba prints a section for /etc/samba/smb.conf, and changes nothing. Windows shows the snapshots with
-default names as Previous Versions. Each user needs a password for Samba, which "sudo smbpasswd -a USER" sets.`,
+		Short: "print a Samba share, with snapshots as Previous Versions",
+		Long: `Print a share definition for /etc/samba/smb.conf, without changing anything.
+
+Windows shows snapshots with default names as Previous Versions. Each user needs a Samba password, set with "sudo
+smbpasswd -a USER".`,
 		Example: "  dfsctl serve samba /dfs/photos --print | sudo tee -a /etc/samba/smb.conf",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -35,7 +37,7 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 	users := c.Flags().StringSlice("user", nil, "a user or @group that may connect; can be repeated (default: you)")
 	readOnly := c.Flags().Bool("read-only", false, "refuse all changes")
 	mapNames := c.Flags().Bool("map-names", false,
-		"show names with characters such as : or ?; not if a Mac has already stored such names in the share")
+		"show names with characters such as : or ?; avoid this if a Mac has already stored such names in the share")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if !*printShare {

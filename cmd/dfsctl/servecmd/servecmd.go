@@ -18,6 +18,6 @@ type commands struct {
 // Command returns dfsctl serve. listMounts returns the drives that are mounted on this machine.
 func Command(listMounts func() ([]mounttab.Mount, error)) *cobra.Command {
 	x := &commands{listMounts: listMounts}
-	return cli.Group(&cobra.Command{Use: "serve", Short: "give a directory to phones, Macs and Windows"},
+	return cli.Group(&cobra.Command{Use: "serve", Short: "share a directory over WebDAV or Samba"},
 		x.webdavCmd(), x.userCmd(), x.linkCmd(), x.sambaCmd())
 }

@@ -19,13 +19,13 @@ import (
 )
 
 func (x *commands) userCmd() *cobra.Command {
-	return withStateFlag(cli.Group(&cobra.Command{Use: "user", Short: "give each person a login to the WebDAV server"},
+	return withStateFlag(cli.Group(&cobra.Command{Use: "user", Short: "manage WebDAV logins"},
 		x.userAddCmd(),
-		&cobra.Command{Use: "list", Short: "the logins", Args: cobra.NoArgs, RunE: x.listLogins},
+		&cobra.Command{Use: "list", Short: "list the logins", Args: cobra.NoArgs, RunE: x.listLogins},
 		x.userRenewCmd(),
 		&cobra.Command{
 			Use:   "remove NAME",
-			Short: "end a login, and the links that it has made; its files stay",
+			Short: "remove a login and its links, keeping its files",
 			Args:  cobra.ExactArgs(1),
 			RunE:  removeLogin,
 		}))
@@ -37,16 +37,16 @@ var loginName = regexp.MustCompile(`^\w[\w.@-]{0,63}$`)
 func (x *commands) userAddCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add NAME DIR",
-		Short: "make a login for a directory, and print its password",
-		Long: `add makes a login that sees only DIR, on your WebDAV server for DIR or for a directory above it. It
-works at once. Its password is printed only now.
+		Short: "create a login for a directory, and print its password",
+		Long: `Create a login that sees only DIR, on your WebDAV server for DIR or a directory above it. It works
+at once, and its password is printed only once.
 
-On a server of root, the login has the rights of the account NAME, and its files belong to that account. On any other
-server it has the rights of the server's user.
+If root runs the server, the login has the permissions of the account NAME, which also owns its files. Otherwise it
+has the permissions of the server's user.
 
-A login sees snapshots, versions and the trash only with --history, or if it is named like its account and that account
-owns DIR. A login with another name than its account is bound to this very directory. If another one takes its path,
-the login is paused until you renew it.`,
+A login sees snapshots, versions and the trash only with --history, or if it has its account's name and that account
+owns DIR. A login named differently from its account is bound to the directory itself: if another directory takes over
+the path, the login is paused until you renew it.`,
 		Example: `  sudo dfsctl serve user add ann /dfs/ann
   sudo dfsctl serve user add granny /dfs/photos --read-only --account nobody`,
 		Args: cobra.ExactArgs(2),
@@ -54,7 +54,8 @@ the login is paused until you renew it.`,
 
 	readOnly := c.Flags().Bool("read-only", false, "refuse all changes, and hide snapshots, versions and the trash")
 	history := c.Flags().Bool("history", false, historyFlagUsage)
-	account := c.Flags().String("account", "", "for root: the account whose rights apply, or UID:GID (default: NAME)")
+	account := c.Flags().String("account", "",
+		"for root: the account whose permissions apply, or UID:GID (default: NAME)")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name := args[0]
 		if !loginName.MatchString(name) {
@@ -114,7 +115,7 @@ the login is paused until you renew it.`,
 	return c
 }
 
-const historyFlagUsage = "show snapshots, versions and the trash, also from before the login was made"
+const historyFlagUsage = "show snapshots, versions and the trash, even from before the login existed"
 
 var errReadOnlyHistory = fault.New("login", fault.Invalid, "a read-only login cannot have --history")
 

@@ -16,12 +16,12 @@ import (
 func (x *commands) userRenewCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "renew NAME|--all",
-		Short: "bind a login to the folder that has its path now, or change its history",
-		Long: `renew lets a login open the folder that has its path now. The password stays.
+		Short: "bind a login to the directory now at its path, or change its history access",
+		Long: `Bind a login to the directory that is now at its path, keeping its password.
 
-Programs that synchronise then delete their copies of the files that the new folder lacks. So fill that folder first.
+Fill the new directory first, because sync clients will delete their copies of any files that it lacks.
 
---history shows snapshots, versions and the trash, and --history=false takes that back. Without the flag, the setting
+--history shows snapshots, versions and the trash, and --history=false hides them; without the flag, the setting
 stays. Read-only logins never see history.`,
 		Example: `  dfsctl serve user renew bob
   dfsctl serve user renew bob --history`,

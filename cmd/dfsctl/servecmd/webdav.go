@@ -53,14 +53,16 @@ type webdavServer struct {
 func (x *commands) webdavCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "webdav DIR",
-		Short: "serve a directory by WebDAV, and as a page for browsers",
-		Long: `webdav serves DIR until Ctrl-C, with the rights of the user who runs it. Clients give any user name and
-the password. An upload replaces a file only when it is complete, and is on the peers' disks when it is answered.
+		Short: "serve a directory over WebDAV and to browsers",
+		Long: `Serve DIR over WebDAV until Ctrl-C, with your permissions. Clients log in with any user name and the
+password.
 
-The first start makes a password and a certificate, and keeps both in the state directory. The password is printed only
-on a terminal. The files of --cert and --key may be renewed while the server runs.
+An upload replaces a file only once it is complete, and is on the peers' disks before it is acknowledged.
 
-With --install, systemd runs the server with the same flags, now and whenever the machine starts.`,
+The first start generates a password and a certificate, and keeps both in the state directory. The password is printed
+only on a terminal. You can renew the --cert and --key files while the server runs.
+
+With --install, systemd runs the server with the same flags, now and at every boot.`,
 		Example: `  dfsctl serve webdav ~/dfs/photos --listen :7422
   dfsctl serve webdav ~/dfs/photos --listen :7422 --install`,
 		Args: cobra.ExactArgs(1),
@@ -68,11 +70,11 @@ With --install, systemd runs the server with the same flags, now and whenever th
 
 	f := c.Flags()
 	listen := f.String("listen", "", "HOST:PORT of the server; :"+webdavPort+" listens on all addresses")
-	passwordFile := peerconf.PathFlag(f, "password-file", "", "file with the password (default: one is made)")
-	cert := peerconf.PathFlag(f, "cert", "", "file with the chain of certificates, in PEM (default: one is made)")
+	passwordFile := peerconf.PathFlag(f, "password-file", "", "file with the password (default: generated)")
+	cert := peerconf.PathFlag(f, "cert", "", "PEM file with the certificate chain (default: generated)")
 	key := peerconf.PathFlag(f, "key", "", "file with the key of --cert, unless that file has it")
 	state := peerconf.PathFlag(f, "state", "", "state directory (default: one for each DIR in ~/.config/dfs/webdav)")
-	noTLS := f.Bool("no-tls", false, "plain HTTP for a proxy on this machine; needs an address on loopback")
+	noTLS := f.Bool("no-tls", false, "serve plain HTTP to a local proxy; needs a loopback address")
 	readOnly := f.Bool("read-only", false, "refuse all changes, and hide snapshots, versions and the trash")
 	install := f.Bool("install", false, "run the server as a service")
 	uninstall := f.Bool("uninstall", false, "stop and remove the service of DIR; its password and certificate stay")

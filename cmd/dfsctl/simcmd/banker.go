@@ -17,19 +17,18 @@ func bankerSimulator() simulator {
 	return simulator{
 		kind:  "banker",
 		short: "grant requests by the banker's algorithm",
-		long: `banker grants a request only if the state stays safe. The lines of the trace, with one number
-for each type of resource, are
+		long: `Simulate the banker's algorithm, which grants a request only if the state stays safe.
 
+The trace has these lines, with one number per resource type:
   total R1 R2 ...      or: available R1 R2 ...
   process ID max R1 ... allocated R1 ...
   request ID R1 ...
   release ID R1 ...
   exit ID
 
-A request beyond the claim is an error. A request for more than is available waits, and is
-checked again at every release. A request that would make the state unsafe is denied and changes
-nothing. A process whose claim exceeds the total is not admitted. If it belongs to the first
-state, there is no verdict.`,
+A request beyond the claim is an error. A request for more than is available waits, and is checked again at every
+release. An unsafe request is denied and changes nothing. A process whose claim exceeds the total is not admitted; if
+it is part of the initial state, there is no verdict.`,
 		addFlags: func(*pflag.FlagSet) {},
 		solve:    solveBanker,
 	}

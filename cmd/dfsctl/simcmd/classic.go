@@ -55,9 +55,10 @@ func classicCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "classic " + strings.Join(names, "|"),
 		Short: "play a classic problem of synchronization, with or without its deadlock",
-		Long: `classic plays a classic problem of synchronization. Each actor has a script. One line of one
-script is carried out at a time: the actors take turns, or --seed decides the order. --wrong
-selects the scripts that can deadlock; they do so in some orders only.`,
+		Long: `Play a classic synchronization problem, in which each actor follows a script.
+
+One line of one script runs at a time. The actors take turns unless --seed randomizes the order. --wrong selects
+scripts that deadlock in some orders.`,
 		Args:      cobra.ExactArgs(1),
 		ValidArgs: names,
 	}
@@ -65,11 +66,11 @@ selects the scripts that can deadlock; they do so in some orders only.`,
 	f := c.Flags()
 	f.SortFlags = false
 	f.Bool("wrong", false, "use the scripts that can deadlock")
-	f.Int("actors", 0, "philosophers, makers, writers or customers")
+	f.Int("actors", 0, "number of philosophers, makers, writers or customers")
 	f.Uint64("seed", 0, "choose the order at random, from this number (default: the actors take turns)")
-	f.Bool("step", false, "walk through the steps: Enter, b (back), a number, q (quit)")
+	f.Bool("step", false, "step through the result: Enter, b (back), a number, q (quit)")
 	f.Bool("quiz", false, "ask whether all actors finish")
-	f.String("answer", "", "check this answer to the question of --quiz: done, or who waits for ever")
+	f.String("answer", "", "check this answer to --quiz: done, or who waits forever")
 	addScenesFlag(f)
 
 	c.RunE = func(c *cobra.Command, args []string) error {

@@ -20,24 +20,24 @@ func deadlockSimulator() simulator {
 	return simulator{
 		kind:  "deadlock",
 		short: "find deadlocked processes, and those that only wait",
-		long: `deadlock finds the cycles of a wait-for graph. A line of the trace is
+		long: `Find the cycles in a wait-for graph.
 
+Each line of the trace is one of:
   PROCESS holds RESOURCE
   PROCESS wants RESOURCE
 
-Every resource has one instance. A process waits for the holders of all resources that it wants;
-a resource without a holder makes nobody wait. A process that waits for a deadlocked one without
-being on a cycle is blocked behind it.
+By default, each resource has one instance. A process waits for the holders of all resources that it wants, and never
+for a free resource. A process that waits for a deadlocked one without being on a cycle is blocked behind it.
 
-A line "RESOURCE has N" gives a resource several instances. Then holds and wants may end with a
-number too, and the matrix method decides: a process that holds something and cannot finish is
-deadlocked. The trace may also be a table with the columns Allocation, Request and Available.
+"RESOURCE has N" gives a resource several instances. holds and wants may then end with a count, and the matrix method
+applies: a process that holds something and cannot finish is deadlocked. The trace may also be a table with the
+columns Allocation, Request and Available.
 
---chase P lets P find out by edge chasing whether it is deadlocked. --prevent shows what a rule
-does with each request; a process is older than those that the trace names later.`,
+--chase P lets P detect its own deadlock by edge chasing. --prevent shows how a rule treats each request; processes
+named earlier in the trace are older.`,
 		addFlags: func(f *pflag.FlagSet) {
-			f.Bool("dot", false, "print the graph in Graphviz's language")
-			f.String("chase", "", "a process that asks by probes whether it is deadlocked (Chandy, Misra, Haas)")
+			f.Bool("dot", false, "print the graph in Graphviz format")
+			f.String("chase", "", "process that probes for its own deadlock (Chandy-Misra-Haas)")
 			human.Choice("wait-die", "wound-wait").Flag(f, "prevent", "",
 				"wait-die|wound-wait: show what this rule does with each request")
 		},

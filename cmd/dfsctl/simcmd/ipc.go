@@ -21,29 +21,28 @@ func ipcSimulator() simulator {
 	return simulator{
 		kind:  "ipc",
 		short: "synchronize processes by a monitor or a message queue",
-		long: `ipc carries out calls of processes, one a line. With --object monitor they are
+		long: `Simulate processes that synchronize through a monitor or a message queue. The trace has one call per
+line.
 
+With --object monitor:
   WHO enter | WHO leave | WHO wait CONDITION | WHO signal CONDITION | WHO broadcast CONDITION
 
 With --object posix, a queue that delivers the highest priority first:
-
   WHO send TEXT [PRIORITY] | WHO receive [BUFFER] | WHO notify | WHO expire
 
-With --object sysv, a queue whose receivers select a type (0: any, N: this one, -N: the lowest
-up to N):
-
+With --object sysv, a queue whose receivers select a type (0: any, N: this one, -N: the lowest up to N):
   WHO send TEXT TYPE | WHO receive [TYPE [BUFFER [truncate]]] | WHO remove
 
-A call that cannot be completed waits until a call of another process completes it; try-send and
-try-receive fail instead. expire ends a wait by its time limit.
+A call that cannot complete blocks until another process's call completes it, while try-send and try-receive fail
+instead. expire makes a wait time out.
 
-With --signal mesa the signaller continues, and the signalled process enters the monitor again.
-With --signal hoare the signalled process runs at once, and the signaller waits.`,
+With --signal mesa, the signaller continues and the signalled process re-enters the monitor. With --signal hoare, the
+signalled process runs at once and the signaller waits.`,
 		addFlags: func(f *pflag.FlagSet) {
 			human.Choice("monitor", "posix", "sysv|system v").Flag(f, "object", "monitor", "monitor|posix|sysv")
 			human.Choice("mesa", "hoare").Flag(f, "signal", "mesa", "monitor: mesa|hoare")
-			f.Int("messages", ipc.DefaultMessages, "posix: messages that fit into the queue")
-			f.Int("bytes", 0, "posix: bytes of a message (default 8192); sysv: of all messages (default 16384)")
+			f.Int("messages", ipc.DefaultMessages, "posix: queue capacity in messages")
+			f.Int("bytes", 0, "posix: maximum message size (default 8192); sysv: queue size in bytes (default 16384)")
 		},
 		traceFlags: traceFlagRules{
 			settings:  []string{"object", "signal", "messages", "bytes"},

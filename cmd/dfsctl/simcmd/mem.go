@@ -24,27 +24,28 @@ func memSimulator() simulator {
 	return simulator{
 		kind:  "mem",
 		short: "allocate and free blocks of memory",
-		long: `mem allocates and frees blocks of memory. A line of the trace is one of
+		long: `Simulate a memory allocator.
 
+Each line of the trace is one of:
   allocate NAME SIZE
   free NAME
   compact
 
-Addresses count from 0. --size N is one memory; --holes 100,500,200 are several holes, in this
-order and one unit apart. Ties go to the lowest address. Next fit continues behind the last
-allocation. A freed block merges with its free neighbours. Buddy blocks are powers of two, at
-least 1. slab allocates objects of one size, --object, from slabs of --per-slab objects.
+Addresses start at 0. --size N gives one memory, while --holes 100,500,200 gives several holes, in that order and one
+unit apart. Ties go to the lowest address, and next fit continues after the last allocation. A freed block merges with
+its free neighbours. Buddy blocks are powers of two, at least 1. slab allocates objects of size --object from slabs of
+--per-slab objects.
 
-Sizes may have a unit, as in 212K. K, KB and KiB all stand for 1024; M, G and T follow. The
-text then has that unit, and no room between holes. A plain list of sizes allocates P1, P2, ...`,
+Sizes may have a unit, as in 212K. K, KB and KiB all mean 1024, and M, G and T follow that pattern. The output then
+uses that unit, with no gap between holes. A plain list of sizes allocates P1, P2, ...`,
 		addFlags: func(f *pflag.FlagSet) {
 			human.Fit.Flag(f, "fit", "first", "first|best|worst|next|buddy|tlsf|slab")
-			f.Int64("size", 1024, "units of memory")
+			f.Int64("size", 1024, "memory size in units")
 			f.String("holes", "", "sizes of several holes, separated by commas, instead of --size")
-			f.Int64("align", 1, "fits: addresses and sizes are multiples of this power of two")
-			f.Int64("header", 0, "fits: units in front of each block")
-			f.Int64("object", 32, "slab: units of an object")
-			f.Int("per-slab", 4, "slab: objects in a slab")
+			f.Int64("align", 1, "fits: alignment of addresses and sizes, a power of two")
+			f.Int64("header", 0, "fits: header size of each block")
+			f.Int64("object", 32, "slab: object size")
+			f.Int("per-slab", 4, "slab: objects per slab")
 			memorySize.ApplyTo(f, "size", "align", "header", "object")
 		},
 		traceFlags: traceFlagRules{

@@ -20,30 +20,30 @@ import (
 func pagingSimulator() simulator {
 	return simulator{
 		kind:  "paging",
-		short: "replace pages in a few frames",
-		long: `paging replaces pages in a memory of a few frames. The trace is a list of page numbers; a w
-behind a number, as in 7w, makes that reference a write. The first reference to a page counts as
-a fault. Pages may also be letters, or one string of digits such as 0172327103.
+		short: "simulate page replacement",
+		long: `Simulate page replacement in a memory of a few frames.
 
-clock starts at frame 0, and its hand moves on after a page was loaded. lfu breaks ties by the
-least recent use, and the count of a page starts again when the page is loaded again. opt
-replaces the page in the lowest frame if several are never used again. working-set keeps the
-pages of the last --window references.
+The trace is a list of page numbers, where a trailing w, as in 7w, marks a write. Pages may also be letters, or one
+string of digits such as 0172327103. The first reference to a page counts as a fault.
 
-With --page-bytes the numbers are addresses, which go through a TLB and page tables; --gantt
-shows each translation.`,
+clock starts at frame 0, and advances its hand after loading a page. lfu breaks ties by least recent use, and resets a
+page's count on reload. If several pages are never used again, opt replaces the one in the lowest frame. working-set
+keeps the pages of the last --window references.
+
+With --page-bytes, the numbers are addresses, translated through a TLB and page tables; --gantt shows each
+translation.`,
 		addFlags: func(f *pflag.FlagSet) {
 			human.Replacement.Flag(f, "policy", "fifo", "fifo|lru|clock|opt|lfu|second-chance|working-set")
 			f.Int("frames", 3, "frames of memory")
-			f.Int("window", 4, "working-set: references that count")
+			f.Int("window", 4, "working-set: window size in references")
 			f.Int("curve", 0, "also count the faults with 1 to N frames")
-			f.Int64("page-bytes", 0, "the trace is addresses, and a page has this many bytes, a power of two")
+			f.Int64("page-bytes", 0, "treat the trace as addresses, with this page size (a power of two)")
 			memorySize.ApplyTo(f, "page-bytes")
 			f.String("levels", "",
 				"with --page-bytes: bits of each level of page tables, as in 10,10 (default one level)")
-			f.Int("tlb", 0, "with --page-bytes: entries of the TLB, the least recently used is replaced")
-			f.Float64("memory-time", 200, "ns of an access without a fault")
-			f.Float64("fault-time", 8e6, "ns of an access with a fault")
+			f.Int("tlb", 0, "with --page-bytes: number of TLB entries, replaced by LRU")
+			f.Float64("memory-time", 200, "access time without a page fault, in ns")
+			f.Float64("fault-time", 8e6, "access time with a page fault, in ns")
 		},
 		traceFlags: traceFlagRules{
 			settings: []string{"policy", "frames", "window", "curve", "page-bytes", "levels", "tlb", "memory-time",

@@ -24,21 +24,19 @@ func redundancyCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "redundancy",
 		Short: "simulate years of a cluster: failures, repair, rebalancing, and the probability of data loss",
-		Long: `redundancy simulates a cluster over years. It makes the same decisions as dfsd: which peers store the
-data, when data is erasure-coded, when and in which order missing copies are replaced, and what is moved so that all
-peers are equally full.
+		Long: `Simulate years of a cluster's life, and estimate the probability of data loss. Placement, erasure
+coding, repair and rebalancing follow the same decisions as in dfsd.
 
-The simulation first writes the data. Then peers fail at random, --failures percent of them in a year, and are replaced
-by empty ones. With --trace FILE (- is standard input) the events come from a file, and there are no random failures
-unless you give --years or --failures. Each line has a time, a verb, and a peer's number or a size:
-
+The simulation first writes the data. Then --failures percent of the peers fail at random each year, and are replaced
+by empty ones. With --trace FILE (- for standard input), events come from a file, and random failures occur only if
+you pass --years or --failures. Each line has a time, a verb, and a peer's number or a size:
   10d die 3        peer 3 is lost with its disk
-  10d away 3       peer 3 cannot be reached; "stop 3": it was stopped; "back 3": it returns with its data
-  20d join 8T      a new peer with this capacity joins; without a size it is as large as the others
-  30d drain 5      all data is moved away from peer 5
+  10d away 3       peer 3 is unreachable; "stop 3": it was stopped; "back 3": it returns with its data
+  20d join 8T      a new peer with this capacity joins; by default it is as large as the others
+  30d drain 5      all data is moved off peer 5
   40d write 500G   new data is written; "delete 500G" deletes the oldest data
 
-The probability of data loss is computed in two ways: from many simulated clusters, and by the usual formula for rare
+The probability of data loss is computed both from many simulated clusters and with the usual formula for rare
 failures.`,
 		Args: cobra.NoArgs,
 	}
@@ -47,17 +45,17 @@ failures.`,
 	f.SortFlags = false
 	f.Int("peers", 10, "number of peers at the start, up to 1000")
 	f.String("layout", "copies=2", "layout of all data, as for dfsctl layout set")
-	human.Size.Flag(f, "capacity", "4T", "bytes that each peer offers")
-	f.Float64("fill", 50, "percent of the capacity that the data takes")
+	human.Size.Flag(f, "capacity", "4T", "capacity of each peer")
+	f.Float64("fill", 50, "percentage of the capacity in use")
 	f.Float64("years", 1, "years to simulate")
-	f.Float64("failures", 4, "percent of the peers that are lost in a year")
+	f.Float64("failures", 4, "annual failure rate of peers, in percent")
 	human.Timeout.Flag(f, "replace-after", "1d", "time after which a lost peer is replaced by an empty one; 0: never")
 	f.Int("zones", 1, "number of zones, with equally many peers")
 	human.Rate.Flag(f, "rate", "100M", "bytes copied per second, as --repair-rate of dfsd")
 	human.Duration.Flag(f, "repair-after", "10m", "as for dfsd")
 	human.Duration.Flag(f, "repair-after-stop", "24h", "as for dfsd")
 	f.Int("runs", 1000, "number of simulated clusters for the probability of data loss; 0: none")
-	f.Uint64("seed", 1, "number that determines the random failures")
+	f.Uint64("seed", 1, "seed for the random failures")
 	peerconf.PathFlag(f, "trace", "", "file with the events, - is standard input")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {

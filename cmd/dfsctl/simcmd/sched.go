@@ -38,29 +38,28 @@ func schedSimulator() simulator {
 	return simulator{
 		kind:  "sched",
 		short: "schedule processes on one CPU",
-		long: `sched runs processes on one CPU. A line of the trace is
+		long: `Simulate the scheduling of processes on one CPU.
 
+Each line of the trace is:
   ID ARRIVAL BURST [PRIORITY]
 
-Times are in ticks, and may have fractions, as in 0.4.
+Times are in ticks and may be fractional, as in 0.4. A BURST with I/O is CPU,I/O,CPU, as in 3,10,2. The highest
+PRIORITY runs first, or the lowest with --lower-first. For lottery and stride, PRIORITY is the number of tickets, and
+for cfs and eevdf the nice value. A header such as "PID,BT,AT" may name the columns; without an ARRIVAL column, all
+processes arrive at 0.
 
-A BURST with I/O is CPU,I/O,CPU as in 3,10,2. The process with the highest PRIORITY
-runs first, or with --lower-first the one with the lowest. For lottery and stride
-PRIORITY is the number of tickets, for cfs and eevdf the nice value. A header such as
-"PID,BT,AT" may name the columns; without a column for ARRIVAL, all processes arrive at 0.
+Ties go to the earlier arrival, then to the earlier line. A process that arrives at the moment of a preemption enters
+the ready queue before the preempted one. The priority discipline preempts only with --preemptive, and ages only with
+--aging.
 
-Ties go to the earlier arrival, then to the earlier line of the trace. A process that arrives at
-the moment of a preemption enters the ready queue before the preempted one. The discipline
-priority preempts only with --preemptive, and ages only with --aging.
-
-With --compare, equal priorities take turns only if a quantum was given for priority: by
---priority-quantum, or by --quantum together with --discipline priority.`,
+With --compare, equal priorities take turns only if you set --priority-quantum, or --quantum together with
+--discipline priority.`,
 		addFlags: func(f *pflag.FlagSet) {
 			human.Discipline.Flag(f, "discipline", "fcfs", "fcfs|sjf|srtf|priority|rr|mlfq|lottery|stride|cfs|eevdf")
-			f.Float64("quantum", 1, "ticks of a slice; priority: equals share round robin; cfs: a fixed slice")
+			f.Float64("quantum", 1, "time slice in ticks; priority: round robin among equals; cfs: a fixed slice")
 			f.Float64("priority-quantum", 0, "priority: the same as --quantum, but for no other discipline")
 			f.Bool("lower-first", false, "priority: the lower number runs first")
-			f.Bool("preemptive", false, "priority: a more important arrival takes the CPU")
+			f.Bool("preemptive", false, "priority: a higher-priority arrival preempts the running process")
 			f.Float64("aging", 0, "priority: raise a process by one step after every N ticks of waiting")
 			f.Int("levels", 3, "mlfq: number of queues")
 			f.Float64("allotment", 0, "mlfq: ticks on a level before a process moves down (default the quantum)")
@@ -68,7 +67,7 @@ With --compare, equal priorities take turns only if a quantum was given for prio
 			f.Float64("latency", 48, "cfs: ticks in which every process runs once")
 			f.Float64("granularity", 6, "cfs: the shortest slice")
 			f.Bool("predict", false, "sjf, srtf: predict bursts by exponential averaging instead of knowing them")
-			f.Float64("switch-cost", 0, "ticks of a context switch")
+			f.Float64("switch-cost", 0, "ticks per context switch")
 			f.Bool("compare", false, "run every discipline and compare the results")
 			human.CountBy(strings.TrimSpace).ApplyTo(f, timeFlags...)
 		},

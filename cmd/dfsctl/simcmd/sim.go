@@ -70,22 +70,18 @@ const chartWidth = 78
 // Command makes the command and its simulators. None of them needs a daemon.
 func Command() *cobra.Command {
 	c := &cobra.Command{
-		Use: "sim",
-		Short: "simulate scheduling, memory, paging, the banker, deadlocks, communication, synchronization and " +
-			"redundancy",
-		Long: `sim runs textbook problems without a daemon. A problem comes from a trace file (--trace FILE, -
-is standard input), from the exercises that ship with the program (--exercise NAME, see dfsctl
-sim list), or from a number (--seed N).
+		Use:   "sim",
+		Short: "simulate operating system algorithms and redundancy",
+		Long: `Solve textbook problems without a daemon. A problem comes from a trace file (--trace FILE, or - for
+standard input), a built-in exercise (--exercise NAME; see "dfsctl sim list") or a random seed (--seed N).
 
---gantt draws the result in text, --svg FILE as a picture, --step walks through it forward and
-back. --quiz prints the problem and a question; with --answer it says whether the answer is
-right.
+--gantt draws the result as text, --svg FILE draws it as a picture, and --step walks through it in both directions.
+--quiz prints the problem with a question, and --answer checks your answer.
 
-A trace is lines of words, separated by spaces, commas or semicolons; # starts a comment. It may
-be a file as a spreadsheet or an editor saves it, with a title and a header. The header names
-the columns, in any order and with the usual names; other columns are ignored. A comment such as
-"# flags: --discipline rr --quantum 4" gives the simulator's settings. Flags on the command line
-override it.`,
+A trace has lines of words separated by spaces, commas or semicolons, and # starts a comment. Files saved by a
+spreadsheet or editor work, including a title and a header. The header names the columns in any order by their usual
+names, and other columns are ignored. A comment such as "# flags: --discipline rr --quantum 4" sets flags, which the
+command line overrides.`,
 	}
 
 	var subs []*cobra.Command
@@ -102,12 +98,13 @@ func newSimulatorCmd(s simulator) *cobra.Command {
 	f.SortFlags = false
 
 	peerconf.PathFlag(f, "trace", "", "trace file, - is standard input")
-	f.String("exercise", "", "an exercise that ships with the program (dfsctl sim list)")
-	f.Uint64("seed", 0, "make a problem from this number; for sched with a given problem, the seed of the lottery")
+	f.String("exercise", "", "a built-in exercise (see dfsctl sim list)")
+	f.Uint64("seed", 0, "generate a problem from this seed; for sched with a given problem, the lottery's seed")
 	s.addFlags(f)
-	f.Bool("gantt", false, "draw the result in text")
-	f.Bool("step", false, "walk through the steps: Enter, b (back), a number, q (quit); with --json: a text for each")
-	peerconf.PathFlag(f, "svg", "", "draw the result as a picture into this file; - is standard output")
+	f.Bool("gantt", false, "draw the result as text")
+	f.Bool("step", false,
+		"step through the result: Enter, b (back), a number, q (quit); with --json: one text per step")
+	peerconf.PathFlag(f, "svg", "", "write a picture to this file; - is standard output")
 	f.Bool("quiz", false, "print the problem and a question")
 	f.String("answer", "", "check this answer to the question of --quiz")
 	addScenesFlag(f)
@@ -336,7 +333,7 @@ func WritePicture(c *cobra.Command, name string, p *draw.Picture) error {
 }
 
 func listCmd() *cobra.Command {
-	c := &cobra.Command{Use: "list", Short: "the exercises that ship with the program", Args: cobra.NoArgs}
+	c := &cobra.Command{Use: "list", Short: "list the built-in exercises", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		all, err := exercises.All()
 		if err != nil {

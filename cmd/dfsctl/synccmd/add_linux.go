@@ -40,21 +40,19 @@ type addSyncedFolderCommand struct {
 func addCmd(progress ProgressLineFactory) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add LOCAL DRIVE",
-		Short: "keep a folder of this machine equal to a folder in the mounted drive",
-		Long: `add keeps the folder LOCAL on this machine equal to the folder DRIVE in the mount. First it shows
-its plan. Then it copies the files of each folder into the other. It creates one of the folders if that is
-missing, and it deletes nothing. It also installs a service for your user, which keeps both folders equal.
+		Short: "keep a local directory in sync with one on the drive",
+		Long: `Keep the local directory LOCAL in two-way sync with the directory DRIVE in the mount, so that you
+can work offline.
 
-If some files cannot be copied yet, add ends with exit code 6. You can run add again to replace the whole list of
---ignore, or to install the service again.
+add shows its plan, creates either directory if it is missing, and copies the files in both directions without
+deleting any. It also installs a user service that keeps them in sync. If some files cannot be copied yet, it exits
+with code 6. Run add again to replace the whole --ignore list, or to reinstall the service.
 
-If only you can enter the local folder, the new folder on the drive is private too, unless it lies in a shared
-folder. If the folder on the drive exists already, add makes it private only if you give --private, or agree when
-it asks in a terminal.
+If only you can enter LOCAL, a newly created DRIVE is private too, unless it is in a shared folder. An existing DRIVE
+becomes private only if you pass --private or agree at the prompt.
 
-A file is copied when it is closed. If a file has changed on both sides, the local one is renamed to
-NAME.conflict-N.EXT. The local folder is not encrypted. Do not keep databases that consist of several files in it,
-except those of SQLite and git.`,
+A file is copied when it is closed. If it has changed on both sides, the local file is renamed to NAME.conflict-N.EXT.
+LOCAL is not encrypted. Do not keep multi-file databases in it, other than SQLite and git.`,
 		Example: "  dfsctl sync add ~/Documents ~/dfs/Documents --ignore node_modules",
 		Args:    cobra.ExactArgs(2),
 	}
@@ -64,7 +62,7 @@ except those of SQLite and git.`,
 		"on both sides, ignore a name like '*.o', or a path like photos/raw or 'src/**/tmp'; may be repeated")
 	c.Flags().BoolVar(&a.skipPrompts, "yes", false, "do not ask before copying files that were ignored until now")
 	c.Flags().BoolVar(&a.private, "private", false,
-		"close the drive's folder to all other users; --private=false leaves it open although the local one is not")
+		"make DRIVE private; --private=false leaves it open even if LOCAL is private")
 	c.Flags().BoolVar(&a.dryRun, "dry-run", false, "only show the plan")
 	c.Flags().BoolVar(&a.noService, "no-service", false, "install no service; use dfsctl sync run")
 	c.Flags().BoolVar(&a.noWait, "no-wait", false, "return before the files are copied")

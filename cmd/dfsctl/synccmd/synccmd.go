@@ -15,6 +15,6 @@ type ProgressLineFactory func(io.Writer) (show func(text string), remove func())
 func Command(progress ProgressLineFactory) *cobra.Command {
 	return withSubcommands(&cobra.Command{
 		Use:   "sync",
-		Short: "keep a local folder equal to one on the drive, to work without a network",
+		Short: "sync a local directory with the drive, for offline work",
 	}, progress)
 }

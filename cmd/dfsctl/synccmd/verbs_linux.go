@@ -95,21 +95,21 @@ func (c syncCommandContext) findFolder(dir string) (syncer.FolderConfig, error) 
 func listCmd(progress ProgressLineFactory) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [DIR]",
-		Short: "your synced folders, with their unsent files and conflicts",
-		Long: `list shows your synced folders, or only DIR. It says how to solve each problem.
+		Short: "list your synced folders, with unsent files and conflicts",
+		Long: `List your synced folders, or only DIR, with advice on each problem.
 
 A folder is in one of these states:
   equal    Both sides have the same files.
-  copying  dfs is looking for changes, or is copying them.
-  waiting  Some files cannot be copied now. All others are equal.
-  offline  The drive cannot be reached. Changes are copied when it is back.
+  copying  dfs is scanning for changes or copying them.
+  waiting  Some files cannot be copied now. All others are in sync.
+  offline  The drive is unreachable. Changes are copied when it returns.
   paused   Removals, or all changes, wait until you decide with dfsctl sync resume.
   stopped  Neither the service nor dfsctl sync run is running.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 
 	wait := c.Flags().Bool("wait", false, "compare all files now, and wait for the copies; exit code 6 unless equal")
-	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: forever)")
 	c.RunE = withSyncContext(progress, func(c syncCommandContext, args []string) error {
 		waitLimit, err := human.ParseDuration(*timeout)
 		if err != nil {
@@ -144,10 +144,10 @@ A folder is in one of these states:
 func runCmd(progress ProgressLineFactory) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run",
-		Short: "keep your synced folders equal without systemd; Ctrl-C ends it",
+		Short: "sync your folders in the foreground, without systemd",
 		Args:  cobra.NoArgs,
 	}
-	once := c.Flags().Bool("once", false, "make them equal and end; exit code 6 if that is not possible")
+	once := c.Flags().Bool("once", false, "sync once and exit; exit code 6 if the sides still differ")
 	c.RunE = withSyncContext(progress, func(c syncCommandContext, _ []string) error {
 		if *once {
 			folders, readErr := c.store.Folders()
@@ -165,15 +165,16 @@ func runCmd(progress ProgressLineFactory) *cobra.Command {
 func resumeCmd(progress ProgressLineFactory) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "resume DIR",
-		Short: "let a paused folder go on, with --keep or --delete",
-		Long: `resume lets a paused folder be synced again. A folder pauses if one of its two sides is missing,
-was replaced, or has returned to an earlier state. It also pauses if most of its files would be removed or
-emptied. dfsctl sync list shows the reason. If the folder is not paused, resume only copies the changes.`,
+		Short: "resume a paused folder, with --keep or --delete",
+		Long: `Resume syncing a paused folder. If the folder is not paused, just copy its changes.
+
+A folder pauses if either side is missing, was replaced or has reverted to an earlier state, or if most of its files
+would be removed or emptied. "dfsctl sync list" shows the reason.`,
 		Example: "  dfsctl sync resume ~/Documents --keep",
 		Args:    cobra.ExactArgs(1),
 	}
 
-	keep := c.Flags().Bool("keep", false, "give each side the files of the other, and remove nothing")
+	keep := c.Flags().Bool("keep", false, "copy missing files to each side, and remove nothing")
 	remove := c.Flags().Bool("delete", false, "remove the files on the other side too")
 	c.RunE = withSyncContext(progress, func(c syncCommandContext, args []string) error {
 		if *keep == *remove {

@@ -25,17 +25,19 @@ type TaskCheck func(ctx context.Context, dataDir string, hasTaskGroup bool) stri
 func Command(service systemd.Service, findData func(*cobra.Command) (string, error), check TaskCheck) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "setup",
-		Short: "ask a few questions, and set up the drive on this machine",
-		Long: `setup asks a few questions, shows its plan as commands, and runs them once you agree. It covers the
-service, joining, the disk, the vote, people and their folders, snapshots, an alert and a backup. Begin on the machine
-that is always on. Without root, it sets up a drive for one person. It needs Linux.
+		Short: "set up the drive on this machine interactively",
+		Long: `Set up the drive on this machine by answering a few questions. setup shows its plan as commands, and
+runs them once you agree.
 
-If the server is lost for good, run it on a surviving machine, and then on the new one. It gives up a machine only
-after you have typed its name. The other survivors rejoin by themselves, or setup there offers it.
+It covers the service, joining, the disk, voting, users and their directories, snapshots, an alert and a backup. Start
+on the machine that is always on. setup needs Linux; without root, it creates a drive for one user.
 
-You can repeat it at any time. On an existing drive the defaults are the present values, except that it offers a
-folder to new accounts, and to continue a backup whose machine is gone. Each flag answers one question. --yes takes the
-defaults for the others, and runs the plan.`,
+If the server is permanently lost, run setup on a surviving machine and then on the new one. It abandons a machine
+only after you type its name. Other survivors rejoin automatically, or setup offers to rejoin them.
+
+You can run setup again at any time. It then defaults to the current values, but offers directories to new accounts,
+and offers to take over a backup whose machine is gone. Each flag answers one question, and --yes accepts the defaults
+for the rest.`,
 		Example: `  sudo dfsd setup
   sudo dfsd setup --yes --people ann,bob --backup /mnt/usb/backup --keep 30 --password-file FILE
   sudo dfsd setup --yes --token-file FILE --map-accounts yes`,
@@ -43,12 +45,19 @@ defaults for the others, and runs the plan.`,
 	}
 
 	c.Flags().String("data", "", "the peer's data directory (default: that of dfsd service install)")
-	c.Flags().Bool("yes", false, "ask nothing: take the defaults, and run the plan")
+	c.Flags().Bool("yes", false, "accept the defaults and run the plan, without prompting")
 	c.Flags().Bool("dry-run", false, "show the plan, and change nothing")
 	for _, q := range questions {
 		c.Flags().String(q.flag, "", q.usage)
 	}
 	human.TimeOfDay.OrOff(off).ApplyTo(c.Flags(), backupTimeQuestion.flag)
+	cli.GroupFlags(c.Flags(), []cli.FlagGroup{
+		{Title: "General", Names: "yes dry-run data"},
+		{Title: "This machine", Names: "machine mount store spare stay-readable file-managers run-tasks"},
+		{Title: "Joining", Names: "join token-file invite map-accounts same-person"},
+		{Title: "Users", Names: "people change-owners group share-existing tasks"},
+		{Title: "Backups and alerts", Names: "snapshots backup at keep password-file restore alert-file test-alert"},
+	})
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if runtime.GOOS != "linux" {

@@ -147,6 +147,7 @@ func Main(ctx context.Context, root *cobra.Command, stderr io.Writer) int {
 	})
 
 	root.AddCommand(manualCommand())
+	installHelp(root)
 	explainArgErrors(root)
 	human.ApplyDefaultSyntaxes(root)
 
@@ -223,6 +224,9 @@ func trackStart(c *cobra.Command, started *bool) {
 // aliases has the other word under which each Group accepts a subcommand.
 var aliases = map[string]string{"list": "ls", "remove": "delete"}
 
+// groupAnnotation marks the commands of Group, which do nothing without a subcommand.
+const groupAnnotation = "group"
+
 // Group makes c a command with subcommands only. Any other argument is a usage error.
 func Group(c *cobra.Command, subs ...*cobra.Command) *cobra.Command {
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -233,6 +237,10 @@ func Group(c *cobra.Command, subs ...*cobra.Command) *cobra.Command {
 		return unknownCommandError(c, args[0], args[1:]...)
 	}
 	c.Args = cobra.ArbitraryArgs
+	if c.Annotations == nil {
+		c.Annotations = map[string]string{}
+	}
+	c.Annotations[groupAnnotation] = "true"
 	for _, sub := range subs {
 		if alias, ok := aliases[sub.Name()]; ok {
 			sub.Aliases = append(sub.Aliases, alias)

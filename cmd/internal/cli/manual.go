@@ -105,6 +105,9 @@ func manualEntry(c *cobra.Command) ManualEntry {
 		Flags:   manualFlags(c.LocalNonPersistentFlags()),
 		Global:  manualFlags(c.PersistentFlags()),
 	}
+	for _, topic := range topicsOf(c) {
+		e.Long += "\n\n" + topic.Text
+	}
 	if !c.HasAvailableSubCommands() || c.Use != c.Name() {
 		e.Usage = c.UseLine()
 	}
@@ -118,15 +121,18 @@ func manualEntry(c *cobra.Command) ManualEntry {
 
 func manualFlags(set *pflag.FlagSet) (flags []ManualFlag) {
 	set.VisitAll(func(f *pflag.Flag) {
-		if f.Hidden || f.Name == "help" || f.Name == "version" {
-			return
+		if !f.Hidden && f.Name != "help" && f.Name != "version" {
+			flags = append(flags, manualFlag(f))
 		}
-		value, usage := pflag.UnquoteUsage(f)
-		flag := ManualFlag{Name: f.Name, Letter: f.Shorthand, Value: value, Usage: usage}
-		if value != "" && f.DefValue != "0" && f.DefValue != "[]" {
-			flag.Default = f.DefValue
-		}
-		flags = append(flags, flag)
 	})
 	return flags
+}
+
+func manualFlag(f *pflag.Flag) ManualFlag {
+	value, usage := pflag.UnquoteUsage(f)
+	flag := ManualFlag{Name: f.Name, Letter: f.Shorthand, Value: value, Usage: usage}
+	if value != "" && f.DefValue != "0" && f.DefValue != "[]" {
+		flag.Default = f.DefValue
+	}
+	return flag
 }

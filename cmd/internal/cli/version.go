@@ -55,7 +55,7 @@ func version(commit string, build func() (*debug.BuildInfo, bool)) string {
 // VersionCommand returns the command that prints a program's version.
 func VersionCommand() *cobra.Command {
 	c := &cobra.Command{Use: "version", Short: "print the version", Args: cobra.NoArgs}
-	asJSON := c.Flags().Bool("json", false, "as JSON")
+	asJSON := c.Flags().Bool("json", false, "print JSON")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if *asJSON {
 			return json.NewEncoder(c.OutOrStdout()).Encode(map[string]any{

@@ -1,5 +1,5 @@
 // Package clitest passes every spelling of a kind of value to every flag and setting of that kind. It finds them in the
-// tree of commands, so a new one is covered at once.
+// tree of commands, so a new one is covered at once. It also limits the length of each command's help.
 package clitest
 
 import (

@@ -98,63 +98,61 @@ type settingDef struct {
 var settings = []settingDef{
 	{
 		name:  "mount",
-		usage: "where to mount the drive (on Windows a letter: X:)",
+		usage: "mount point (on Windows a drive letter: X:)",
 		set:   func(c *Config, s string) error { c.Mount = s; return nil },
 	},
 	{
 		name:     "no-mount",
 		isSwitch: true,
-		usage:    "mount nothing, only serve the others",
+		usage:    "run without mounting the drive",
 		set:      boolSetter(func(c *Config) *bool { return &c.NoMount }),
 	},
 	{
 		name:  "name",
-		usage: "this peer's name (default: the host's)",
+		usage: "peer name (default: the host name)",
 		set:   func(c *Config, s string) error { c.Name = s; return checkName(s) },
 	},
 	{
 		name:        "listen",
 		defaultText: ":9001",
-		usage:       "HOST:PORT of peer transport and gossip",
+		usage:       "HOST:PORT for peer traffic and gossip",
 		set:         addressSetter(false, func(c *Config) *string { return &c.Listen }),
 	},
 	{
-		name: "advertise",
-		usage: "HOST or HOST:PORT where others reach this peer (default: all addresses of this " +
-			"machine)",
-		set: func(c *Config, s string) error { c.Advertise = s; return checkAdvertised(s) },
+		name:  "advertise",
+		usage: "HOST[:PORT] at which others reach this peer (default: all local addresses)",
+		set:   func(c *Config, s string) error { c.Advertise = s; return checkAdvertised(s) },
 	},
 	{
-		name: "tracker",
-		usage: "HOST of a peer in another network, through which peers find each other; several with " +
-			"commas",
-		set: setTrackers,
+		name:  "tracker",
+		usage: "comma-separated hosts of peers that help find peers in other networks",
+		set:   setTrackers,
 	},
 	{
 		name:     "no-beacon",
 		isSwitch: true,
-		usage:    "do not announce this peer on the local network, nor listen for others",
+		usage:    "disable discovery on the local network",
 		set:      boolSetter(func(c *Config) *bool { return &c.NoBeacon }),
 	},
 	{
 		name:        "capacity",
 		syntax:      human.Size.WithSynonyms("0", "auto"),
 		zeroMeaning: "the free space",
-		usage:       "bytes this peer offers, such as 200G (default, or 0: what is free; for none use --no-store)",
+		usage:       "disk space to use, such as 200G (default, or 0: 90% of free space; for none, use --no-store)",
 		set:         setCapacity,
 	},
-	{name: "disk", usage: "DIR or DIR:SIZE on a further disk that stores data; may be repeated", set: setDisks},
+	{name: "disk", usage: "DIR[:SIZE] on an additional data disk; repeatable", set: setDisks},
 	{
 		name:   "ssd",
 		isList: true,
 		syntax: human.TextOrOff,
 		set:    setSSD,
-		usage:  "disks that get small files first, like NVMe and SATA SSDs: their directories, with commas; off: none",
+		usage:  "comma-separated directories of SSDs, which get small files first; or off",
 	},
 	{
 		name:     "no-store",
 		isSwitch: true,
-		usage:    "hold no copies, so that this machine may come and go, like a laptop",
+		usage:    "store no replicas, as on a laptop",
 		set:      boolSetter(func(c *Config) *bool { return &c.NoStore }),
 	},
 	{
@@ -162,12 +160,12 @@ var settings = []settingDef{
 		defaultText: "0",
 		syntax:      human.Size.OrOff("off"),
 		zeroMeaning: "off",
-		usage:       "bytes of this disk for recently read and pinned files, such as 20G; 0: none",
+		usage:       "disk space for recently read and pinned files, such as 20G",
 		set:         setCache,
 	},
 	{
 		name:  "zone",
-		usage: "failure zone of this peer, such as a room or a site",
+		usage: "failure domain, such as a room or a site",
 		set:   func(c *Config, s string) error { c.Zone = s; return nil },
 	},
 	{
@@ -176,21 +174,21 @@ var settings = []settingDef{
 		syntax:      human.Rate.OrOff("off"),
 		zeroMeaning: "off",
 		set:         setCopyLater,
-		usage: "get copies in the background, at these bytes per second, such as 1M; " +
-			"for a peer in another building",
+		usage:       "for an off-site peer: receive replicas in the background at this rate, such as 1M (bytes/s)",
 	},
 	{
 		name:        "vote",
 		defaultText: "auto",
 		syntax:      human.Keyword.OrOff("no").OrOn("yes"),
-		usage:       "auto; yes: also with --no-store; spare: while the only voter is stopped or asleep; no: often off",
-		set:         func(c *Config, s string) (err error) { c.Vote, err = cluster.ParseVote(s); return err },
+		usage: "auto, yes (even with --no-store), no (often offline), or spare (while the only voter is " +
+			"stopped or asleep)",
+		set: func(c *Config, s string) (err error) { c.Vote, err = cluster.ParseVote(s); return err },
 	},
 	{
 		name:        "copies",
 		defaultText: "0",
 		syntax:      human.Keyword.WithSynonyms("0", "auto"),
-		usage:       "copies of each file (0: as many as peers, at most 2)",
+		usage:       "a new cluster's replica count (0: one per peer, at most 2)",
 		set:         setCopies,
 	},
 	{
@@ -204,37 +202,37 @@ var settings = []settingDef{
 		name:        "http",
 		defaultText: "127.0.0.1:7420",
 		syntax:      human.TextOrOff,
-		usage:       "HOST:PORT of status page and metrics, or off",
+		usage:       "HOST:PORT of the status page and metrics, or off",
 		set:         addressSetter(true, func(c *Config) *string { return &c.HTTP }),
 	},
 	{
 		name:        "plane",
 		defaultText: "127.0.0.1:9000",
 		syntax:      human.TextOrOff,
-		usage:       "HOST:PORT of the JSON protocol, or off for no control plane",
+		usage:       "HOST:PORT of the JSON protocol; off disables the control plane",
 		set:         addressSetter(true, func(c *Config) *string { return &c.Plane }),
 	},
 	{
 		name:     "plane-open",
 		isSwitch: true,
-		usage:    "let programs use the JSON protocol without a token; only with a loopback address",
+		usage:    "allow the JSON protocol without a token; loopback only",
 		set:      boolSetter(func(c *Config) *bool { return &c.PlaneOpen }),
 	},
 	{
 		name:     "weaker-sandbox",
 		isSwitch: true,
-		usage:    "run the programs of tasks even if this machine lacks control groups or Landlock",
+		usage:    "run tasks even without cgroups or Landlock",
 		set:      boolSetter(func(c *Config) *bool { return &c.Weaker }),
 	},
 	{
 		name:  "task-group",
-		usage: "group whose members may run tasks with their own rights, or off; for root's peer",
+		usage: "on root's peer, the group whose members may run tasks as themselves, or off",
 		set:   setTaskGroup,
 	},
 	{
 		name:     "task-network",
 		isSwitch: true,
-		usage:    "let tasks of such members use this machine's network",
+		usage:    "let that group's tasks use the network",
 		set:      boolSetter(func(c *Config) *bool { return &c.TaskNetwork }),
 	},
 	{
@@ -242,7 +240,7 @@ var settings = []settingDef{
 		defaultText: "all",
 		syntax:      taskCPUsSyntax,
 		set:         setTaskCPUs,
-		usage:       "CPUs that this machine gives to tasks at most; 0: it takes only its own confidential tasks",
+		usage:       "CPUs for tasks; 0: only this machine's own confidential tasks",
 	},
 	{
 		name:        "task-memory",
@@ -250,32 +248,32 @@ var settings = []settingDef{
 		syntax:      human.Size.OrNoLimit("0").WithSynonyms("0", "all", "auto"),
 		zeroMeaning: "no limit",
 		set:         setTaskMemory,
-		usage:       "memory that tasks may reserve here together, such as 8G; 0: all that is free",
+		usage:       "total memory that tasks may reserve, such as 8G; 0: all free memory",
 	},
 	{
 		name:   "task-paths",
 		isList: true,
 		syntax: human.TextOrOff,
 		set:    setTaskPaths,
-		usage:  "further paths that tasks may read, such as /opt/conda, with commas, or off; not for root's tasks",
+		usage:  "comma-separated additional paths that non-root tasks may read, or off",
 	},
 	{
 		name:     "allow-other",
 		isSwitch: true,
-		usage:    "let other users use the mount (the default for root)",
+		usage:    "let other users access the mount (default for root)",
 		set:      boolSetter(func(c *Config) *bool { return &c.AllowOther }),
 	},
 	{
 		name: "mount-user",
-		usage: "on Windows, the account or group that may use the drive beside administrators " +
-			"(default: who starts or installs dfsd)",
+		usage: "on Windows, the account or group that may use the drive besides administrators (default: whoever " +
+			"starts or installs dfsd)",
 		set: func(c *Config, s string) error { c.MountUser = s; return nil },
 	},
 	{
 		name:   "mount-as",
 		syntax: human.TextOrOff,
 		set:    setMountAs,
-		usage:  "on Windows, NAME or UID:GID,...: the person whose rights the drive has, or off",
+		usage:  "on Windows, whose permissions apply: NAME, UID:GID,... or off",
 	},
 	mapSetting(people.User), mapSetting(people.Group),
 	{
@@ -283,13 +281,13 @@ var settings = []settingDef{
 		defaultText: "off",
 		syntax:      inotifySyntax,
 		set:         setInotify,
-		usage:       "tell file managers and media servers of other machines' changes: off, watched or all",
+		usage:       "notify file managers of remote changes: off, watched or all",
 	},
 	{
 		name:        "when-cut-off",
 		defaultText: "fail",
 		syntax:      human.Keyword,
-		usage:       "what file operations do while the cluster cannot be reached: wait, fail or read",
+		usage:       "what file operations do while disconnected: wait, fail or read",
 		set:         setWhenCutOff,
 	},
 	{
@@ -297,21 +295,21 @@ var settings = []settingDef{
 		defaultText: "15s",
 		syntax:      human.Duration,
 		zeroMeaning: "15 seconds",
-		usage:       "how long file operations wait for the cluster before --when-cut-off applies; 0 means 15s",
+		usage:       "how long operations wait before --when-cut-off applies; 0 means 15s",
 		set:         setCutOffAfter,
 	},
 	{
 		name:        "repair-after",
 		defaultText: "10m",
 		syntax:      human.Duration,
-		usage:       "time after which the copies of a vanished peer are made on others; the leader's setting applies",
+		usage:       "how long a peer may be unreachable before its data is re-replicated; the leader's value applies",
 		set:         durationSetter(func(c *Config) *time.Duration { return &c.RepairAfter }),
 	},
 	{
 		name:        "repair-after-stop",
 		defaultText: "24h",
 		syntax:      human.Duration,
-		usage:       "the same for a peer that was stopped or is suspended",
+		usage:       "the same for a stopped or suspended peer",
 		set:         durationSetter(func(c *Config) *time.Duration { return &c.StoppedFor }),
 	},
 	{
@@ -319,31 +317,31 @@ var settings = []settingDef{
 		defaultText: "100M",
 		syntax:      human.Rate.OrNoLimit("0"),
 		zeroMeaning: "no limit",
-		usage:       "bytes per second for repair and for moving data; 0: no limit",
+		usage:       "bytes/s for repair and rebalancing; 0: no limit",
 		set:         setRate,
 	},
 	{
 		name:        "rebalance-after",
 		defaultText: "10m",
 		syntax:      human.Duration,
-		usage:       "time for which peers must be unequally full before data is moved; the leader's setting applies",
+		usage:       "how long usage may be uneven before data moves; the leader's value applies",
 		set:         durationSetter(func(c *Config) *time.Duration { return &c.BalanceIn }),
 	},
 	{
 		name:        "upkeep-hours",
 		defaultText: "2-5",
 		syntax:      human.Hours,
-		usage:       "local hours in which stored data is verified and swept; a machine that was off makes up for them",
+		usage:       "local hours for scrubbing and cleanup; missed work is done later",
 		set:         func(c *Config, s string) (err error) { c.UpkeepHours, err = clock.ParseHours(s); return err },
 	},
 	{
 		name:  "on-event",
-		usage: "command to run, or web address to call, for each event of the cluster, or off",
+		usage: "command or URL to notify of events, or off",
 		set:   func(c *Config, s string) error { c.OnEvent = HookTarget(s); return nil },
 	},
 	{
 		name:  "unlock-file",
-		usage: "file that unlocks this peer's private key (dfsd lock)",
+		usage: "key file that unlocks the private key (see dfsd lock)",
 		set:   func(c *Config, s string) error { c.UnlockFile = s; return nil },
 	},
 	{
@@ -466,8 +464,7 @@ func setCutOffAfter(c *Config, s string) (err error) {
 func AddFlags(flags *pflag.FlagSet) {
 	flags.SetNormalizeFunc(human.FlagName)
 	flags.String(
-		"data", "", "directory of this peer's state (default: that of the service, or the user's; for root "+
-			"/var/lib/dfs, if it is there)")
+		"data", "", "data directory (default: the service's or the user's; for root, /var/lib/dfs if present)")
 	for _, s := range settings {
 		if s.isSwitch {
 			flags.Bool(s.name, false, s.usage)
@@ -481,6 +478,22 @@ func AddFlags(flags *pflag.FlagSet) {
 			s.syntax.Flag(flags, s.name, s.defaultText, s.usage)
 		}
 	}
+
+	cli.GroupFlags(flags, flagGroups)
+	cli.ListFlagsOnlyOn("windows", flags, "mount-user", "mount-as")
+	cli.ListFlagsOnlyOn("linux", flags, "inotify")
+}
+
+// flagGroups orders the flags of AddFlags in help.
+var flagGroups = []cli.FlagGroup{
+	{Title: "Peer", Names: "data name zone vote unlock-file"},
+	{Title: "Mount", Names: "mount no-mount allow-other mount-user mount-as map-user map-group inotify when-cut-off " +
+		"cut-off-after"},
+	{Title: "Storage", Names: "capacity disk ssd no-store cache copies copy-later trash"},
+	{Title: "Network", Names: "listen advertise tracker no-beacon"},
+	{Title: "Repair", Names: "repair-after repair-after-stop repair-rate rebalance-after upkeep-hours"},
+	{Title: "Tasks", Names: "task-cpus task-memory task-group task-network task-paths weaker-sandbox plane plane-open"},
+	{Title: "Monitoring", Names: "http on-event log-level"},
 }
 
 // EnvLookup reads an environment variable; os.LookupEnv outside tests.
