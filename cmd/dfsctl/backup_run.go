@@ -30,8 +30,8 @@ func (x *app) backupRunCmd() *cobra.Command {
 later runs read only new and changed files.
 
 With --every, this peer stores the password and keys and repeats the backup, even after restarts. --keep then removes
-older scheduled runs from the repository. Manual runs are kept, unless they start the schedule or use
---resume-retention.
+older scheduled runs from the repository. A run that starts the schedule or uses --resume-retention counts as
+scheduled. Other manual runs are never removed.
 
 After a machine is lost, the first run to its repository offers to restore the files that exist only in the backup.
 Without a terminal or --restore-missing, it prints the command to do so.

@@ -157,8 +157,8 @@ func (x *app) diskRemoveCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove DIR|ID",
 		Short: "move the data off a disk of this machine, and stop using it",
-		Long: `Move a disk's data to this peer's other disks, and return when the disk can be unmounted. remove
-refuses if they lack the space.
+		Long: `Move a disk's data to this peer's other disks, and return when the disk can be unmounted. If they
+lack the space, remove deletes entries from the drive's trash, or refuses if that would not free enough.
 
 The removal shows its progress, and continues after Ctrl-C or a restart; "disk add" cancels it.
 

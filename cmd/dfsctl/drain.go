@@ -59,6 +59,7 @@ func (x *app) peerDrainCmd() *cobra.Command {
 
 The peer receives no new data or tasks. Its data is copied to other peers, verified and then deleted, while all files
 stay readable and its mount keeps working. Its running tasks get SIGTERM and restart on other peers.
+Tasks with --at-most-once finish on the peer instead, and --wait does not wait for them.
 
 drain returns at once. Run it again to see how much is left, or use --wait; "peer undrain PEER" cancels it. While too
 few other peers can take the replicas, the data stays, new files lack a replica, and --wait fails.`,

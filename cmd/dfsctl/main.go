@@ -100,7 +100,7 @@ The most common commands are:
 	}
 
 	c.PersistentPreRun = x.DeferPeerChoice
-	c.PersistentFlags().String("data", "", "the peer's data directory (default: the user's)")
+	c.PersistentFlags().String("data", "", "the peer's data directory (default: the service's or the user's)")
 	c.PersistentFlags().BoolVar(&x.json, "json", false, "print JSON")
 
 	files := []*cobra.Command{x.fileCmd(), x.whereCmd(), x.statCmd(), x.duCmd(), x.watchCmd(), x.layoutCmd(),

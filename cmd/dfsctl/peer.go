@@ -195,10 +195,10 @@ An online member needs --yes, and leaves as with "dfsd leave": its data is copie
 takes its vote. Meanwhile its mount is read-only. Ctrl-C or --timeout cancels the removal, and --cancel cancels one
 that was interrupted.
 
---now locks a member out within seconds whatever it does, for example after a theft. Its vote moves, and it is then
-treated as offline: nothing is copied first, and its unsent data stays there. If the vote cannot move, or the member
-may hold a last replica, remove refuses, and the member stays.
-Because a token is enough to join, the valid tokens are listed.
+--now locks a member out within seconds without its cooperation, for example after a theft. Its vote moves, and it is
+then treated as offline: nothing is copied first, and its unsent data stays there. If the vote cannot move, or the
+member may hold a last replica, remove refuses, and the member stays; in the second case, add --force-lost to discard
+that data. Because a token is enough to join, the valid tokens are listed.
 
 A removed peer that returns learns of its removal, and can join again as a new peer.`,
 		Example:           "  dfsctl peer remove --dry-run attic",

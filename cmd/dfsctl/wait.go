@@ -26,8 +26,8 @@ func (x *app) waitCmd() *cobra.Command {
   healthy       all members are online, the number of voters is right, and all data is placed as
                 its layout requires
   durable PATH  all data of PATH is synced to the peers, machines and zones that its layout
-                requires and, unless that is one replica, its names are on two peers; an offline
-                peer does not lower the requirement
+                requires, and its metadata is on two peers (one is enough with copies=1); an
+                offline peer does not lower the requirement
 
 Run "wait durable" on the machine that wrote the data. It cannot see an offline machine's unsent changes, and may miss
 data in files that are open on another machine.`,

@@ -38,7 +38,7 @@ only if you name it.`,
 		},
 		RunE: showConfig,
 	}
-	c.PersistentFlags().String("data", "", "the peer's data directory (default: the user's)")
+	c.PersistentFlags().String("data", "", "the peer's data directory (default: the service's or the user's)")
 	c.Flags().Bool("json", false, "print JSON")
 	c.AddCommand(configSetCommand(), configUnsetCommand())
 	return c

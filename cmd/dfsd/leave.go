@@ -38,7 +38,7 @@ sent. "dfsd salvage" copies them out. The machine can then join another drive.`,
 		Args: cobra.NoArgs,
 	}
 
-	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
+	c.Flags().String("data", "", "the peer's data directory (default: the service's or the user's)")
 	yes := c.Flags().Bool("yes", false,
 		"accept fewer replicas, a stopped backup and disconnected peers; confirm --put-aside")
 	aside := c.Flags().Bool("put-aside", false, "leave without the other peers, and keep this machine's data")

@@ -39,7 +39,7 @@ current passphrase.`,
 		Args: cobra.NoArgs,
 	}
 
-	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
+	c.Flags().String("data", "", "the peer's data directory (default: the service's or the user's)")
 	file := c.Flags().String("unlock-file", "", "set this key file, instead of a passphrase")
 	only := c.Flags().Bool("only", false, "remove the other way to unlock the key")
 	remove := c.Flags().Bool("remove", false, "store the private key unlocked again")

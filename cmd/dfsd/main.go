@@ -44,8 +44,8 @@ func rootCommand() *cobra.Command {
 		Short: "run this machine as a peer of a dfs cluster",
 		Long: `Run this machine as a peer of a dfs cluster. Use dfsctl to work with a running peer.
 
-Settings come from flags, DFS_* environment variables, dfsd.toml in the data directory and the flags of the last
-start, in that order of precedence.`,
+Settings come from flags, DFS_* environment variables, dfsd.toml in the data directory, dfsd.toml in ~/.config/dfs,
+and the values stored by earlier starts and "dfsd config set", in that order of precedence.`,
 		Example: `  dfsd setup                        # guided setup, as a service
   dfsd up --mount ~/dfs             # create a cluster, or start this peer
   dfsd join TOKEN --mount ~/dfs     # join an existing cluster

@@ -23,11 +23,13 @@ that case reload lists the tasks and lets them finish first; without a terminal 
 exits with code 7. --now restarts the tasks, giving them four seconds to exit, or their --grace up to a minute.
 
 If the reload is refused, the peer keeps running as before. Exit code 4 means that a restart is needed, as on Windows
-or for a new mount point. Exit code 2 refuses an update because the cluster's format level is below that of the last
-release: close the programs that use the drive, then stop, update and start all peers.`,
+or for a new mount point. Exit code 2 means that a setting is invalid, or that the installed version does not fit the
+cluster's format level. If that version is too old, reinstall the newer one and do not stop the peer, which could not
+start again. If the cluster's level is below that of the last release, close the programs that use the drive, then
+stop, update and start all peers.`,
 		Args: cobra.NoArgs,
 	}
-	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
+	c.Flags().String("data", "", "the peer's data directory (default: the service's or the user's)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		dataDir, err := controlledDataDir(c)
 		if err != nil {

@@ -32,7 +32,7 @@ machine, and the next start sends them. It fails if writes are lost, such as tho
 the other peers were unreachable.`,
 		Args: cobra.NoArgs,
 	}
-	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
+	c.Flags().String("data", "", "the peer's data directory (default: the service's or the user's)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		dataDir, err := controlledDataDir(c)
 		if err != nil {

@@ -67,7 +67,7 @@ kv|queue|sem|bank|mem|deadlock. It also runs the tasks that the cluster assigns 
 	}
 
 	c.CompletionOptions.DisableDefaultCmd = true
-	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
+	c.Flags().String("data", "", "the peer's data directory (default: the service's or the user's)")
 	listen := c.Flags().String("listen", "127.0.0.1:9000", "HOST:PORT of the JSON protocol, or off")
 	allowWithoutToken := c.Flags().Bool("open", false, "accept clients on that port without a token")
 	weakerSandbox := c.PersistentFlags().Bool("weaker-sandbox", false,

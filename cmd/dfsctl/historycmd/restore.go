@@ -36,8 +36,8 @@ With --at, a directory gets back the files that were changed or removed since th
 created later stay. If the whole directory is missing, its git repositories and databases are restored too, each from
 a single point in time.
 
-Times are local, such as "two hours ago", 14:30, "yesterday 5pm", "28 Dec", 28.12.2026 or "2026-12-28 14:30:05". A
-day, minute or second means its end, but a time with a zone, such as "14:00 UTC", is exact.
+Times are local, such as "two hours ago", 14:30, "yesterday 5pm", "28 Dec", 28.12.2026 or "2026-12-28 14:30:05".
+14:30 means the end of that minute, and a date the end of that day. A time with a zone, such as "14:00 UTC", is exact.
 
 restore destroys nothing: a replaced file becomes a version, and restore prints how to undo the change. If it skips a
 path or warns about one, it names the path and exits with code 6.`,

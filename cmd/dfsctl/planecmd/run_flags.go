@@ -39,7 +39,7 @@ func (f *taskFlags) register(c *cobra.Command) {
 
 	flags.StringVar(&req.Label, "name", "", "label in task lists (default: the program's name)")
 	flags.StringVar(&req.Runtime, "runtime", "auto",
-		strings.Join(plane.Runtimes, ", ")+"; auto runs scripts with python3")
+		strings.Join(plane.Runtimes, ", ")+"; auto goes by the #! line or file name, or else uses python3")
 	flags.Int64Var(&req.Priority, "priority", 0, "higher values run first")
 	f.addTextFlag(flags, "estimate", "",
 		"expected run time for sjf scheduling, such as 10s (default: the "+
@@ -87,7 +87,7 @@ func (f *taskFlags) register(c *cobra.Command) {
 		"append all output to this file on the drive; %j is the task's ID, %x its name; with --array, {} or %a "+
 			"is the number, %A the first ID")
 	flags.StringVar(&f.paths.outDir, "out", "",
-		"directory on the drive to which $DFS_OUT is copied on success")
+		"directory on the drive to which $DFS_OUT is moved on success, replacing files of the same name")
 	flags.StringArrayVar(&f.paths.inputs, "input", nil,
 		"path on the drive that the task reads; peers that store it are preferred")
 

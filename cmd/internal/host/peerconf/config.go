@@ -180,8 +180,8 @@ var settings = []settingDef{
 		name:        "vote",
 		defaultText: "auto",
 		syntax:      human.Keyword.OrOff("no").OrOn("yes"),
-		usage: "auto, yes (even with --no-store), no (often offline), or spare (while the only voter is " +
-			"stopped or asleep)",
+		usage: "whether this peer may be a voter: auto, yes (even with --no-store), no (only as a last resort), " +
+			"or spare (while the only voter is stopped or asleep)",
 		set: func(c *Config, s string) (err error) { c.Vote, err = cluster.ParseVote(s); return err },
 	},
 	{

@@ -20,7 +20,7 @@ func mapSetting(k people.Kind) settingDef {
 		name:   k.Setting(),
 		isList: true,
 		syntax: human.TextOrOff,
-		usage:  "HERE=DRIVE: map a local " + string(k) + "'s ID, as in ann=1000; repeatable",
+		usage:  "HERE=DRIVE: map a local " + string(k) + "'s ID, as in NAME=1000; repeatable",
 		set: func(c *Config, s string) error {
 			m, err := people.Parse(k, s)
 			*c.mapOf(k) = cmp.Or(m.String(), "off")
