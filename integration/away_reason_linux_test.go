@@ -73,7 +73,7 @@ func TestStatusTellsWhyAPeerIsAway(t *testing.T) {
 
 	desktop.Terminate()
 	awaitAwayReason(t, server, "peer-2", admin.AwayStopped)
-	if out, _ := server.Ctl("status"); !strings.Contains(out, "peer-2 is away because it was stopped") {
+	if out, _ := server.Ctl("status"); !strings.Contains(out, "peer-2 is offline because it was stopped") {
 		t.Errorf("the status says:\n%s", out)
 	}
 

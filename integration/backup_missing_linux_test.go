@@ -38,7 +38,7 @@ func TestBackupOffersFilesThatRecoveredDriveLacks(t *testing.T) {
 	onDesktop(`echo | script -qec "$ctl backup run . --to $repository" /dev/null; echo kept $(cat ann/letter)
 		cd from-backup-*; echo has $(find . ! -type d | sort | xargs cat) only; stat -c '%n %u:%g %a' ann ann/trip/1`,
 		"has 3 files, 16 B", "Restore them? [yes]", "kept old", "has newer tag photo only", "ann 1500:1600 750",
-		"keep their numbers", "ann/trip/1 1500:0 600", "6 files")
+		"keep their UIDs and GIDs", "ann/trip/1 1500:0 600", "6 files")
 }
 
 func TestBackupRestoresLostFilesButNotRemovedOnes(t *testing.T) {
@@ -93,6 +93,6 @@ func TestInterruptedRestoreOfMissingFilesResumes(t *testing.T) {
 			>$repository.bin/restic; chmod +x $repository.bin/restic
 		restore="$ctl backup restore new --from $repository --missing-from d"
 		PATH=$repository.bin:$PATH $restore || mv a d; $ctl status`, "/new is incomplete")
-	run(`$ctl $($ctl status | sed -n 's/.*go on with: dfsctl//p'); echo has $(ls new) $(cat new/b)
+	run(`$ctl $($ctl status | sed -n 's/.*resume it with: dfsctl//p'); echo has $(ls new) $(cat new/b)
 		! $ctl status | grep incomplete`, "has b text")
 }

@@ -111,7 +111,7 @@ func TestRestoreKeepsHolesOrRefusesFilesThatDoNotFit(t *testing.T) {
 	run(`mkdir small; $ctl quota set small bytes=5M`)
 	const intoQuota = `$ctl backup restore small/new --from $repository`
 	if fillsHoles {
-		run(intoQuota+` || echo refused; test ! -e small/new`, "the quota of /small has room for 5.2 MB", "refused")
+		run(intoQuota+` || echo refused; test ! -e small/new`, "the quota of /small has space for 5.2 MB", "refused")
 	} else {
 		run(intoQuota + `; cmp d/image small/new/image`)
 	}

@@ -148,7 +148,7 @@ func TestBadInputGetsExitCodeAndNextStep(t *testing.T) {
 	for _, tc := range []badInputCase{
 		// Tokens. The test of the limit, five failed attempts a minute, comes last.
 		{"not a token", "", dfsdJoinArgs("amber"), 2, "a token begins with dfs1", "dfsctl token create"},
-		{"token cut off", "", dfsdJoinArgs(validToken[:len(validToken)-3]), 2, "cut off", "dfsctl token create"},
+		{"token cut off", "", dfsdJoinArgs(validToken[:len(validToken)-3]), 2, "truncated", "dfsctl token create"},
 		{"token with a wrong secret", "", dfsdJoinArgs(forgedToken), 4, "secret", "dfsctl token create"},
 		{"token that was revoked", "", dfsdJoinArgs(revokedToken), 4, "does not know token", "dfsctl token create"},
 		{"token that has expired", "", dfsdJoinArgs(expiredToken), 4, "expired at", "dfsctl token create"},
@@ -388,7 +388,7 @@ func TestMoreCopiesThanPeersIsAcceptedAsDegraded(t *testing.T) {
 	}
 
 	if out, code := p.Ctl("status"); code != 6 ||
-		!strings.Contains(out, "is degraded: 1 extent is below its copies") {
+		!strings.Contains(out, "is degraded: 1 extent is under-replicated") {
 		t.Errorf("exit code %d: %s", code, out)
 	}
 	var where admin.Where

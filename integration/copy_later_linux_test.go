@@ -83,7 +83,7 @@ func TestCopyLaterSurvivesLossOfHome(t *testing.T) {
 	far.Restart() // the new photo needs more than a minute
 	saveFile("photo", bytes.Repeat([]byte("new"), 2<<20))
 	must(t, os.Remove(home.Path("note")))
-	wantCtlOutput(home, "of it stay in the far copy", "trash", "empty", "--yes")
+	wantCtlOutput(home, "of it stay on the off-site peer", "trash", "empty", "--yes")
 	if _, err := os.Stat(far.Path("note")); !os.IsNotExist(err) {
 		t.Fatalf("the far peer does not know of the removal: %v", err)
 	}

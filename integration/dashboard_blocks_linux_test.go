@@ -193,7 +193,7 @@ func (p blocksPage) checkSmallUnitLimit() {
 	localPath, _ := p.makeLocalFile("large", 4096*512+1)
 	p.selectOption("unit", "512")
 	p.ChooseFile("#pick-drop", localPath)
-	p.Wait("the next unit", showsTextJS("in 513 pieces")+` && !document.querySelector('option[value="512"]')`)
+	p.Wait("the next unit", showsTextJS("in 513 extents")+` && !document.querySelector('option[value="512"]')`)
 	saveScreenshots(p.Browser, "blocks-many")
 }
 

@@ -123,8 +123,8 @@ func checkPageFileChanges(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	b.Wait("a layout that needs more peers", `document.querySelector('[value="ec=4+2"]')?.disabled`)
 	b.Eval(`document.querySelector('[value="copies=3"]').click()`, nil)
 	b.Wait("its cost",
-		showsTextJS("on the disks instead of")+" && "+showsTextJS(", and the data outlasts the loss of 2 peers"))
-	b.Wait("the limit of the voters", showsTextJS("the drive stops while 2 of its 3 voters are away"))
+		showsTextJS("on the disks instead of")+" && "+showsTextJS(", and the data survives the loss of 2 peers"))
+	b.Wait("the limit of the voters", showsTextJS("the drive stops while 2 of its 3 voters are offline"))
 	saveScreenshots(b, "layout")
 	click("#layout", "Set")
 	b.Wait("the new layout", "document.querySelector('#layout code').textContent.startsWith('copies=3')")

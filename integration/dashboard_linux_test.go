@@ -232,11 +232,11 @@ func TestDashboardViewsWorkInBrowser(t *testing.T) {
 	c.Peer(3).Kill()
 	b.Wait("a death", "document.querySelector('main .dot.dead, main .dot.suspect')")
 	b.Wait("what it means", showsTextJS("is degraded"))
-	b.Wait("its bytes", "/out of reach/.test(document.getElementById('space').textContent)")
+	b.Wait("its bytes", "/of it unreachable/.test(document.getElementById('space').textContent)")
 	saveScreenshots(b, "degraded")
 
 	b.Eval("location.hash = '#/events'", nil)
-	b.Wait("events", showsTextJS("peer-3")+" && "+showsTextJS("Who came and went"))
+	b.Wait("events", showsTextJS("peer-3")+" && "+showsTextJS("Peers that joined or left"))
 	saveScreenshots(b, "events")
 
 	c.Peer(2).Kill()

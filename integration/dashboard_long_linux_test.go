@@ -209,7 +209,7 @@ func TestDashboardStaysSmallOnLargeCluster(t *testing.T) {
 
 	b.Wait("an older version", "document.querySelector('[data-key=id-8] .version.warn')")
 	b.Eval("location.hash = '#/?last=day'", nil)
-	b.Wait("a repair that has ended", showsTextJS("The copies on peer-7 are out of reach")+
+	b.Wait("a repair that has ended", showsTextJS("The copies on peer-7 are unreachable")+
 		" && document.querySelector('[data-key=id-8]').textContent.includes('nothing is left to copy')")
 	b.Wait("a gap that no curve crosses", `document.querySelector('#graphs [aria-current]')?.text === 'Last day' &&
 		document.querySelectorAll('.graph .gap').length === 4 &&
@@ -218,7 +218,7 @@ func TestDashboardStaysSmallOnLargeCluster(t *testing.T) {
 
 	// The status is sent once here. Views that watch nothing else must still have it.
 	b.Eval("location.hash = '#/events'", nil)
-	b.Wait("events", showsTextJS("Who came and went"))
+	b.Wait("events", showsTextJS("Peers that joined or left"))
 	b.Eval("location.hash = '#/machines'", nil)
 	b.Wait("machines after events", showsTextJS("Join another machine"))
 

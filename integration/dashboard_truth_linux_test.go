@@ -103,7 +103,7 @@ func TestDashboardNamesWhatBlocksDrain(t *testing.T) {
 
 	// Without a quorum, the last map of a file says nothing about it.
 	b.Eval("localStorage.blocks = 'kept'; location.hash = '#/'; location.reload()", nil)
-	b.Wait("the map", showsTextJS("Every piece was read and checked."))
+	b.Wait("the map", showsTextJS("Every extent was read and checked."))
 	c.Peer(2).Kill()
 	c.Peer(3).Kill()
 	b.Wait("no verdict", showsTextJS("the file cannot be checked now"))

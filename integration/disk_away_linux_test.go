@@ -42,7 +42,7 @@ func TestStatusGivesBoundsWhileADiskIsAway(t *testing.T) {
 	first.Restart()
 	awaitOutput("up to 21.0 MB depends on peer-2 alone", "status")
 	awaitOutput("missing with a disk are not counted yet", "status")
-	awaitOutput("disk that is away", "wait", "durable", first.Mount, "--timeout", "1s")
+	awaitOutput("disk that is offline", "wait", "durable", first.Mount, "--timeout", "1s")
 
 	second.Terminate()
 	awaitOutput("up to 21.0 MB cannot be read now", "status")

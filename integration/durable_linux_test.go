@@ -45,7 +45,7 @@ func TestDurableAwaitsTheAbsentPeer(t *testing.T) {
 	}
 
 	checkDurability("at once")
-	waitUntil(t, "the grace time is over", func() bool { return p.CountInLog("has been away for long") > 0 })
+	waitUntil(t, "the grace time is over", func() bool { return p.CountInLog("has been offline for a long time") > 0 })
 	checkDurability("after the grace time")
 
 	absent.Restart()

@@ -22,7 +22,7 @@ func TestUsersCannotSetLayoutsBeyondClusterSize(t *testing.T) {
 
 	c.Peer(3).Kill()
 	waitUntil(t, "the copies of peer 3 no longer count", func() bool {
-		return p.CountInLog("away for long")+c.Peer(2).CountInLog("away for long") > 0
+		return p.CountInLog("offline for a long time")+c.Peer(2).CountInLog("offline for a long time") > 0
 	})
 	for _, layout := range []string{"copies=4", "ec=2+2", "zones=2", "trash=off,copies=4"} {
 		ann.run("dfsctl layout set ann "+layout, 4, "the members can provide only")

@@ -134,7 +134,7 @@ func TestLongJobsOutliveACutLink(t *testing.T) {
 
 	wantAttempts(2)
 	awaitRunning(t, client, atMostOnceID)
-	if out, _ := client.Ctl("task", "logs", atMostOnceID); !strings.Contains(out, "was cut off") {
+	if out, _ := client.Ctl("task", "logs", atMostOnceID); !strings.Contains(out, "was disconnected") {
 		t.Errorf("the task that cannot start again has the output %q", out)
 	}
 }

@@ -56,7 +56,7 @@ func TestSnapshotsStayIntactOnFullDisks(t *testing.T) {
 	awaitAlert("once it is full")
 
 	leaveFree(150 * mib)
-	awaitAlert("no room for new names")
+	awaitAlert("no space for new files")
 	awaitSnapshot("letters")
 	for i := range photos {
 		fx.wantContent(fmt.Sprint(intactSnapshot, "/", i), seededBytes(uint64(i), 4*mib))

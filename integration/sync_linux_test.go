@@ -225,7 +225,7 @@ func TestSyncGoesOnBesideStuckFiles(t *testing.T) {
 	ctlOK(t, server, "quota", "set", server.Path("ann/small"), "bytes=1M")
 
 	ann.run("dfsctl sync add docs $D/ann", 6, "unsent: small/big", "larger quota", "unsent: secret", "chmod",
-		"unsent: film", "make room", "unsent: deep/", "shorter names", "skipped: pipe")
+		"unsent: film", "free up space", "unsent: deep/", "shorter names", "skipped: pipe")
 	ann.run(`grep fine $D/ann/0*; rm -r docs/deep $D/ann/film; chmod 600 docs/secret; mv docs/small/big docs
 		echo changed | tee docs/0*; dfsctl sync run --once; grep changed $D/ann/0*`, 0, "equal: 3 files")
 }

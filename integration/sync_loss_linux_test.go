@@ -6,7 +6,7 @@ import (
 	"dfs/integration/harness"
 )
 
-const dataLossMessage = "has given up lost data"
+const dataLossMessage = "has discarded lost data"
 
 func TestSyncPausesAndReuploadsAfterDataLoss(t *testing.T) {
 	server, ann := startAnnsLaptop(t)

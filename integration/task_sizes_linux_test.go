@@ -61,7 +61,7 @@ func TestTasksWaitForRequestedCPUsAndMemory(t *testing.T) {
 	second := tasks.submitSleep("--memory", "200M", "--confidential")
 	small := tasks.submitSleep()
 	tasks.awaitState(oversized, "pending", "fits no peer")
-	tasks.awaitState(second, "pending", "keeps room for it")
+	tasks.awaitState(second, "pending", "reserves capacity for it")
 	tasks.awaitState(small, "pending", "behind the large task "+second)
 
 	tasks.setConfig("task-cpus", "0")

@@ -76,7 +76,7 @@ func TestTrashOutlastsASmallSecondPeer(t *testing.T) {
 		t.Errorf("a write: %v", err)
 	}
 	fx.ctl(1, 0, "15 files", "trash", "restore", p.Path("removed"))
-	if small.CountInLog("warning: the further copies need") != 1 {
+	if small.CountInLog("warning: the additional copies need") != 1 {
 		t.Error("join has not warned")
 	}
 }
@@ -93,7 +93,7 @@ func TestTrashUsesTheFreeSpace(t *testing.T) {
 	}
 
 	fx.ctl(1, 0, "20 files", "trash", "restore", p.Path("thesis"))
-	if p.Status().Trash.GaveWay == nil || fx.Peer(2).CountInLog("warning: the further") > 0 {
+	if p.Status().Trash.GaveWay == nil || fx.Peer(2).CountInLog("warning: the additional") > 0 {
 		t.Errorf("%+v, or join has warned", p.Status().Trash)
 	}
 

@@ -254,7 +254,7 @@ func (s *Store) add(spec DiskSpec) error {
 			spec.Path)
 	}
 	if len(members) > disksMax {
-		return fault.New(opAdd, fault.Refused, "a peer can have %d further disks", disksMax)
+		return fault.New(opAdd, fault.Refused, "a peer can have %d additional disks", disksMax)
 	}
 
 	create := id == segment.StoreIdentity{}

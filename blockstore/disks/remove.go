@@ -81,9 +81,9 @@ func (s *Store) Remove(id string, force bool) error {
 		request.Force = force || currentRemoval.Force
 	} else if room := s.totalSpace(d).freeBytes; room+s.expendableBytes() < request.Bytes {
 		return fault.Advise(fault.New(opRemove, fault.NoSpace,
-			"%s has %s, and this peer's other disks have room for %s", path, cluster.FormatBytes(request.Bytes),
+			"%s has %s, and this peer's other disks have space for %s", path, cluster.FormatBytes(request.Bytes),
 			cluster.FormatBytes(room)),
-			"dfsctl disk add another disk; or make room with dfsctl trash empty or dfsctl snapshot remove; "+
+			"dfsctl disk add another disk; or free up space with dfsctl trash empty or dfsctl snapshot remove; "+
 				"or move the data to other peers first, with dfsctl peer drain")
 	}
 	if err := s.updateEntry(m, func(e *extraDiskRecord) { e.Removal = request }); err != nil {

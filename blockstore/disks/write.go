@@ -375,7 +375,7 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 
 	for _, m := range s.layout.Load().unusable {
 		if err := m.missedDeletes.add(spans); err != nil {
-			s.log.Warn("cannot note deleted blocks for a disk that is away; the sweep will find them", "err", err)
+			s.log.Warn("cannot note deleted blocks for a disk that is offline; the sweep will find them", "err", err)
 		}
 	}
 	return fault.WrapKind("disks delete", fault.Canceled, ctx.Err())

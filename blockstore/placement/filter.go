@@ -15,9 +15,9 @@ const (
 	FilterMaintenance = "in maintenance"
 	FilterLost        = "lost"
 	FilterErrors      = "too many failed requests"
-	FilterFar         = "gets its copies later"
+	FilterFar         = "is replicated to asynchronously"
 	FilterNone        = "offers no space"
-	FilterFull        = "not enough room above its reserve"
+	FilterFull        = "not enough free space above its reserve"
 )
 
 // ErrorsMax is the default of Options.MaxErrors.

@@ -22,7 +22,7 @@ func ChooseKeepers(policy Policy, v cluster.View, holders []cluster.PeerID, n in
 	}
 	keep, _, err := policy.Pick(cluster.NewView(v.Self, v.Index, peers), n, 0, nil)
 	if err == nil && len(keep) < n {
-		err = fault.New("thin", fault.Unreachable, "only %d of %d replicas are there", len(keep), n)
+		err = fault.New("thin", fault.Unreachable, "only %d of %d replicas are available", len(keep), n)
 	}
 	return keep, err
 }

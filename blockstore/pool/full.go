@@ -103,7 +103,7 @@ func checkRoom(v *cluster.View, pending []*extentWriteProgress, layout placement
 			return !slices.Contains(d.ackedPeers, p.ID) &&
 				(placement.LacksRoom(p, bytes) || slices.Contains(d.fullPeers, p.ID))
 		}) {
-			return fault.New("pool write", fault.NoSpace, "too few peers have room for the copies of %d bytes", bytes)
+			return fault.New("pool write", fault.NoSpace, "too few peers have space for the copies of %d bytes", bytes)
 		}
 	}
 	return nil

@@ -244,7 +244,7 @@ func (s *Store) checkRoom(neededBytes int64, access reserveSpaceAccess) error {
 		err = fault.New("segment put", fault.NoSpace, "%d of %d bytes are taken", s.diskBytes, s.opts.Capacity)
 	case neededBytes-extraDiskBytes > left:
 		err = fault.New("segment put", fault.NoSpace,
-			"what is free on the disk is kept for the log, and for making more room")
+			"the disk's remaining space is reserved for the log and for compaction")
 	default:
 		return nil
 	}

@@ -82,7 +82,7 @@ func (d Disk) Advice() string {
 	case d.State == DiskMissing:
 		return "mount it; if it is gone for good: dfsctl disk remove " + d.Path
 	}
-	return "check it and mount it again, or give it up: dfsctl disk remove " + d.Path
+	return "check it and mount it again, or remove it: dfsctl disk remove " + d.Path
 }
 
 // DiskHandler lists the disks of all peers, and manages those of this peer.

@@ -88,7 +88,7 @@ func (c *controlServer) checkCondition(
 			return false, fault.Text(err), fault.NextStep(err), nil
 		}
 		why = string(req.Path) + " is not yet synced on the peers, machines and zones that its layout asks for"
-		return ok, why, "dfsctl status; a peer or disk that is away must come back, or be removed; " +
+		return ok, why, "dfsctl status; a peer or disk that is offline must come back, or be removed; " +
 			"one that is behind needs time (--timeout 0)", err
 	}
 

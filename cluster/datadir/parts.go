@@ -184,7 +184,7 @@ func (d *Dir) CheckState(m *state.Machine) error {
 		return err
 	case g.ClusterID != d.id.Cluster:
 		return newMismatchError("put the state back that belongs here, or rm -r "+d.PartPath("state")+
-			": it is made anew from the log",
+			": it is rebuilt from the log",
 			"%s is the state of another cluster: %s, and this peer is of %s", d.PartPath("state"), identity.ClusterID(
 				g.ClusterID), d.id.Cluster)
 	case len(g.WrappedKey) > 0:

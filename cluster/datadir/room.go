@@ -47,7 +47,7 @@ func (d *Dir) CheckStartRoom() error {
 		}
 		if free < StartReserve {
 			return fault.New("start", fault.NoSpace,
-				"the disk of %s has %d MiB left, and log and state need %d MiB: make room",
+				"the disk of %s has %d MiB left, and log and state need %d MiB: free up space",
 				d.PartPath(part), free>>20, StartReserve>>20)
 		}
 	}

@@ -109,7 +109,7 @@ func parseToken(s string) (Token, error) {
 		return invalid("a token begins with " + tokenPrefix)
 	}
 
-	const damaged = "mistyped or cut off: copy it again, from " + tokenPrefix + " to its last character"
+	const damaged = "mistyped or truncated: copy it again, from " + tokenPrefix + " to its last character"
 	b, err := textEncoding.DecodeString(s)
 	if err != nil || len(b) <= tokenSumBytes {
 		return invalid(damaged)

@@ -125,9 +125,9 @@ func (a *AbsenceTracker) propose(ctx context.Context, facts []state.ClusterFactO
 			if member == nil || member.Optional() {
 				continue
 			}
-			outlook := cmp.Or(a.RepairProblem(m.ID), "its copies are made elsewhere")
-			a.Log.Warn("a member has been away for long: "+outlook, "peer", m.ID.Short(), "name", member.Name)
-			a.Events.Add("peer away", member.Name+" has been away for long: "+outlook)
+			outlook := cmp.Or(a.RepairProblem(m.ID), "its data is re-replicated")
+			a.Log.Warn("a member has been offline for a long time: "+outlook, "peer", m.ID.Short(), "name", member.Name)
+			a.Events.Add("peer away", member.Name+" has been offline for a long time: "+outlook)
 		}
 	}
 }

@@ -68,7 +68,7 @@ func explainWithLeader(v cluster.View, leader cluster.PeerID, delay time.Duratio
 	return text
 }
 
-const noLeaderText = "the voters are there, and have not agreed on a leader yet that this peer can reach"
+const noLeaderText = "the voters are online, but have not yet elected a leader that this peer can reach"
 
 // closedPortText reports that others cannot reach a peer that reaches them.
 func closedPortText(addr string) string {

@@ -35,7 +35,7 @@ func TestExplainNoQuorum(t *testing.T) {
 		}, "b, c and d do not answer, and 2 of the 3 voters are needed"},
 		{[]cluster.Peer{
 			newPeer("a", false, alive), newPeer("b", true, dead), newPeer("c", true, alive), newPeer("d", true, alive),
-		}, "the voters are there, and have not agreed on a leader yet that this peer can reach"},
+		}, "the voters are online, but have not yet elected a leader that this peer can reach"},
 	} {
 		if got := ExplainNoQuorum(cluster.NewView(cluster.PeerID{'a'}, 1, c.peers)); got != c.want {
 			t.Errorf("said %q, not %q", got, c.want)

@@ -192,7 +192,7 @@ func (g *StatusGossiper) reportFull(room, capacity int64) {
 		g.Log.Warn("this peer is full and takes no more data")
 		g.Events.Add("disk", "it is full and takes no more data")
 	default:
-		g.Log.Info("this peer has room again")
+		g.Log.Info("this peer has free space again")
 		g.Events.Add("disk", "it has room again")
 	}
 }

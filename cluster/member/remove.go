@@ -191,7 +191,7 @@ func (r *pendingRemoval) checkNoLoss() error {
 func (r *pendingRemoval) describeLoss() string {
 	where := "only there"
 	if r.withAll.Only.Extents < r.withPresent.Only.Extents {
-		where = "only there or on peers that are away too"
+		where = "only there or on peers that are also offline"
 	}
 
 	files := strings.Join(r.report.Files, ", ")
@@ -265,7 +265,7 @@ func (mb *Membership) checkNoDiskMissing(id cluster.PeerID) error {
 	}
 	m, _ := mb.Roster.Member(id)
 	return fault.Advise(fault.New("leave", fault.Refused, "%s may have the last copies of some data (%s)", m.Name,
-		missingDisk), "bring that disk back, or give it up with dfsctl disk remove; then try again")
+		missingDisk), "bring that disk back, or remove it with dfsctl disk remove; then try again")
 }
 
 // Leave implements admin.MemberHandler. It copies data that only this peer has, and then ends the peer's membership.
@@ -445,7 +445,7 @@ func (mb *Membership) drainAndRemove(ctx context.Context, id cluster.PeerID, idl
 		}
 		return fault.Advise(fault.New("leave", fault.Refused,
 			"no other peer could take over its vote, or what was written there, in time"),
-			"dfsctl status; try again when all are there")
+			"dfsctl status; try again when all peers are online")
 	}
 }
 

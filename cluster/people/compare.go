@@ -41,7 +41,7 @@ func Describe(conflicts []Conflict) string {
 	if more := len(conflicts) - len(texts); more > 0 {
 		texts = append(texts, fmt.Sprintf("and %d more", more))
 	}
-	return "files belong to numbers, but " + strings.Join(texts, "; ")
+	return "files are owned by UID and GID, but " + strings.Join(texts, "; ")
 }
 
 // Fix is a setting that a peer needs.

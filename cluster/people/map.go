@@ -89,9 +89,9 @@ func Parse(k Kind, text string) (*Map, error) {
 		case slices.Contains(m.pairs, p):
 			continue
 		case m.driveByLocal[p.Here] != 0:
-			return nil, k.invalidError("%q: this %s has the number %d already", item, k, m.driveByLocal[p.Here])
+			return nil, k.invalidError("%q: this %s already has the ID %d", item, k, m.driveByLocal[p.Here])
 		case m.localByDrive[p.Drive] != 0:
-			return nil, k.invalidError("%q: two %ss cannot have the number %d", item, k, p.Drive)
+			return nil, k.invalidError("%q: two %ss cannot have the ID %d", item, k, p.Drive)
 		}
 		m.pairs = append(m.pairs, p)
 		m.driveByLocal[p.Here] = p.Drive
@@ -142,7 +142,7 @@ func (k Kind) parseNumber(text string) (uint32, error) {
 	case err != nil:
 		return 0, k.invalidError("this machine has no %s %q", k, text)
 	case !isMappable(uint32(n)):
-		return 0, k.invalidError("the number %d has the same meaning on all machines", n)
+		return 0, k.invalidError("the ID %d has the same meaning on all machines", n)
 	}
 	return uint32(n), nil
 }
@@ -161,7 +161,7 @@ func (k Kind) lookup(name string) string {
 
 func (k Kind) invalidError(format string, args ...any) error {
 	return fault.Advise(fault.New(string(k), fault.Invalid, format, args...),
-		"write a %s of this machine, then its number on the drive, as in --%s ann=1000", k, k.Setting())
+		"write a %s of this machine, then its ID on the drive, as in --%s ann=1000", k, k.Setting())
 }
 
 // isMappable excludes root, nobody, and the number that stands for none.

@@ -75,7 +75,7 @@ func (u UnixIDRegistry) Add(k Kind, name string, number uint32, now time.Time) (
 	case found:
 		r.Version = u[i].Version + 1
 	case len(u) >= recordsMax:
-		return u, fault.New("people", fault.Quota, "the drive remembers %d numbers", len(u))
+		return u, fault.New("people", fault.Quota, "the drive remembers %d UIDs and GIDs", len(u))
 	}
 	return u.Merge(UnixIDRegistry{r}), nil
 }

@@ -69,7 +69,7 @@ func (e *EpochManager) describeMistake(others []surveyedMember) string {
 	_, invitation, _ := findInviter(e.laterEpochMembers())
 	for _, o := range others {
 		if o.responded && slices.Contains(invitation.givenUp, o.id) {
-			return o.name + " was given up as lost, but still runs"
+			return o.name + " was declared lost, but still runs"
 		}
 	}
 	return ""
@@ -92,7 +92,7 @@ func (e *EpochManager) rejoinObstacle(r admin.Rejoin, mistake string) string {
 	_, invitation, _ := findInviter(e.laterEpochMembers())
 	switch {
 	case slices.Contains(invitation.givenUp, e.ID.ID()):
-		return "it was given up as lost"
+		return "it was declared lost"
 	case mistake != "":
 		return mistake
 	case r.HasUnsent():

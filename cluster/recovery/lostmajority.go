@@ -78,7 +78,7 @@ func (e *EpochManager) Watch() {
 
 	if report && len(e.blockingMembers()) == 0 {
 		why := member.ExplainNoQuorum(v)
-		e.Log.Error("most voters are away", "why", why, "if they are lost for good", adviceRecover)
+		e.Log.Error("no quorum of voters is reachable", "why", why, "if they are lost for good", adviceRecover)
 		e.Events.Add("majority away", why+"; "+outageAdvice(v, runtime.GOOS))
 	}
 }

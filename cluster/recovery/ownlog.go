@@ -126,7 +126,7 @@ func (l *LogRepairer) HandleCorruption(machine *state.Machine, cause error) erro
 	}
 	l.Log.Error("the log has rotted; a new one begins from the state, and the last changes may be lost", "index",
 		applied, "aside", aside, "err", cause)
-	l.Events.Add("log damaged", "it begins anew from the state; if the daemon had crashed, the last changes before "+
+	l.Events.Add("log damaged", "it is restarted from the state; if the daemon had crashed, the last changes before "+
 		"that may be lost: check the newest files", "index", applied)
 	return nil
 }

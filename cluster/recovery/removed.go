@@ -139,5 +139,5 @@ func (e *EpochManager) adviceRemoved() string {
 	if runtime.GOOS != "linux" {
 		command = "dfsd leave --put-aside"
 	}
-	return "to join the drive anew, and keep this machine's files for `dfsd salvage`: " + command
+	return "to join the drive again, and keep this machine's files for `dfsd salvage`: " + command
 }

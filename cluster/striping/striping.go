@@ -135,7 +135,7 @@ func PickPeers(
 			Data:   layout.Data,
 			Parity: layout.Parity,
 		}, picked).Safe() {
-			return nil, fault.New("convert", fault.Unreachable, "a stripe needs a machine or a zone that is away")
+			return nil, fault.New("convert", fault.Unreachable, "a stripe needs a machine or a zone that is offline")
 		}
 		return picked, nil
 	}
@@ -145,5 +145,5 @@ func PickPeers(
 		kind = fault.Unreachable
 	}
 	return nil, fault.New("convert", kind,
-		"%d+%d shards need as many peers; only %d answer and have room", layout.Data, layout.Parity, len(picked))
+		"%d+%d shards need as many peers; only %d answer and have free space", layout.Data, layout.Parity, len(picked))
 }

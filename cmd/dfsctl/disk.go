@@ -209,7 +209,7 @@ data has no other good replica. Nothing on such a disk is deleted.`,
 			case d.State != admin.DiskRemoved:
 				fmt.Fprintln(w, diskNote(d, time.Now()))
 			case d.Problem != "":
-				fmt.Fprintf(w, "disk %s is given up; dfsctl status shows the repair of its copies\n", d.Path)
+				fmt.Fprintf(w, "disk %s is removed; dfsctl status shows the repair of its copies\n", d.Path)
 			default:
 				fmt.Fprintf(w, "disk %s is removed, and can be unmounted\n", d.Path)
 			}

@@ -116,7 +116,7 @@ func followDrain(
 
 		if time.Since(lastProgress) >= drainStallAfter {
 			lastProgress = time.Now()
-			fmt.Fprintln(w, "no progress: the other peers may be too few, full or away; see dfsctl status")
+			fmt.Fprintln(w, "no progress: the other peers may be too few, full or offline; see dfsctl status")
 		}
 		p.report(w, fmt.Sprintf("%s to be copied from %s%s; %s to be verified", cluster.FormatBytes(drain.CopyBytes),
 			drain.Peer, formatTimeLeft(drain.SecondsLeft), cluster.FormatBytes(drain.HeldBytes)))

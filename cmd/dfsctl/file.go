@@ -218,7 +218,7 @@ func localError(local string, err error) error {
 	err = fileError(local, err)
 	switch fault.KindOf(err) {
 	case fault.NoSpace, fault.Quota, fault.ReadOnly:
-		return cli.Hint(err, "name a LOCAL on a writable disk with enough room")
+		return cli.Hint(err, "name a LOCAL on a writable disk with enough free space")
 	}
 	return err
 }

@@ -102,7 +102,7 @@ func printFsck(w io.Writer, doc admin.Fsck) {
 		fmt.Fprintf(w, "%s cannot be read as a whole", cli.Count(max(len(doc.Damaged), int(doc.DamagedFiles)), "file"))
 	}
 	if doc.Bad > 0 {
-		fmt.Fprintf(w, "; %s rotten or missing", plural.Count(doc.Bad, "replica is", "replicas are"))
+		fmt.Fprintf(w, "; %s corrupt or missing", plural.Count(doc.Bad, "replica is", "replicas are"))
 	}
 	fmt.Fprintln(w)
 	if len(doc.Damaged) == 0 {

@@ -40,7 +40,7 @@ func TestRepairStatusCountsBadReplicas(t *testing.T) {
 		s.Repair.DamagedReplicas = 1
 	})
 	if _, out, _ = p.runCtl(t, "repair", "status", "--data", p.data); !strings.HasPrefix(out,
-		"rotten or missing replicas: 3, of which 1") {
+		"corrupt or missing replicas: 3, of which 1") {
 		t.Errorf("%q", out)
 	}
 

@@ -192,7 +192,7 @@ func printLayout(w io.Writer, l admin.Layout) {
 func printWriteBackRisks(w io.Writer, dir string) {
 	fmt.Fprintf(w, `write-back caching is on in %s and below:
   a power cut or system crash can lose the changes of about the last second, unless they were fsynced
-  while a machine is cut off, two machines can both win an exclusive create (O_EXCL) or a rename
+  while a machine is disconnected, two machines can both win an exclusive create (O_EXCL) or a rename
 to turn it off: dfsctl layout set %s commit=auto
 `, cli.Printable(dir), cli.ShellQuote(dir))
 }

@@ -170,7 +170,7 @@ data would otherwise be less safe.`,
 				fmt.Fprintf(w, "the maintenance of %s is over\n", m.Peer)
 				return
 			}
-			fmt.Fprintf(w, "%s may be away until %s\n", m.Peer, m.Until.Local().Format("2006-01-02 15:04"))
+			fmt.Fprintf(w, "%s may be offline until %s\n", m.Peer, m.Until.Local().Format("2006-01-02 15:04"))
 			if m.Late {
 				fmt.Fprintln(w, "its grace time was already over, so repair does not wait for it")
 			}
@@ -268,7 +268,7 @@ func printRemoval(w io.Writer, req admin.RemoveAsk, r admin.Removal) {
 			cluster.FormatBytes(kept))
 	}
 	if r.LostExtents > 0 && (r.State == "dead" || req.Now) {
-		fmt.Fprintf(w, "%s were on no other peer that is there\n", cluster.FormatBytes(r.LostBytes))
+		fmt.Fprintf(w, "%s were on no other reachable peer\n", cluster.FormatBytes(r.LostBytes))
 		for _, f := range r.Files {
 			fmt.Fprintf(w, "  %s\n", cli.Printable(f))
 		}

@@ -130,7 +130,7 @@ func printRecovery(w io.Writer, recovery admin.Recovery) {
 		printFarState(w, recovery)
 
 		if len(recovery.Unreachable) > 0 {
-			fmt.Fprintf(w, "still away: %s; dfsctl peer remove ends the membership of a lost machine\n",
+			fmt.Fprintf(w, "still offline: %s; dfsctl peer remove ends the membership of a lost machine\n",
 				strings.Join(recovery.Unreachable, ", "))
 		}
 		for _, s := range recovery.Survivors {
@@ -205,10 +205,10 @@ func printFarState(w io.Writer, r admin.Recovery) {
 	if s.Gaps {
 		what = "the drive, perhaps with gaps,"
 	}
-	fmt.Fprintf(w, "the far copy also has %s as it was at %s (%s ago)\n", what, s.Time.Local().Format(time.DateTime),
-		formatAge(s.Time))
+	fmt.Fprintf(w, "the off-site snapshot also has %s as it was at %s (%s ago)\n", what,
+		s.Time.Local().Format(time.DateTime), formatAge(s.Time))
 	if !r.Begun {
-		fmt.Fprintf(w, "  a recovery keeps that state beside the newest, in /.snapshots/%s\n", s.Snapshot)
+		fmt.Fprintf(w, "  a recovery keeps that snapshot alongside the newest state, in /.snapshots/%s\n", s.Snapshot)
 		return
 	}
 	fmt.Fprintf(w, "  to take a file or folder from it: dfsctl snapshot restore PATH %s\n", s.Snapshot)

@@ -40,7 +40,7 @@ func (x *app) repairCmd() *cobra.Command {
 			for _, p := range status.Peers {
 				printFarPeer(w, status, p)
 				if p.RepairProblem != "" {
-					fmt.Fprintf(w, "%s is away; %s\n", p.Name, p.RepairProblem)
+					fmt.Fprintf(w, "%s is offline; %s\n", p.Name, p.RepairProblem)
 					complete = false
 				}
 			}
@@ -49,7 +49,7 @@ func (x *app) repairCmd() *cobra.Command {
 				fmt.Fprintln(w, "nothing to repair")
 			}
 			if r.ExtentsBelowTarget > 0 {
-				fmt.Fprintf(w, "below their copies: %s, %s", plural.Count(r.ExtentsBelowTarget, "extent", "extents"),
+				fmt.Fprintf(w, "under-replicated: %s, %s", plural.Count(r.ExtentsBelowTarget, "extent", "extents"),
 					cluster.FormatBytes(r.BytesBelowTarget))
 				if r.Running {
 					fmt.Fprint(w, ", being copied")
@@ -61,7 +61,7 @@ func (x *app) repairCmd() *cobra.Command {
 			}
 
 			if r.BadReplicas > 0 {
-				fmt.Fprintf(w, "rotten or missing replicas: %d, of which %d have no good replica left (dfsctl fsck)\n",
+				fmt.Fprintf(w, "corrupt or missing replicas: %d, of which %d have no good replica left (dfsctl fsck)\n",
 					r.BadReplicas, r.DamagedReplicas)
 			}
 

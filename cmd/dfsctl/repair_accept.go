@@ -53,7 +53,7 @@ func printShortenedFiles(w io.Writer, status admin.Status) {
 		return
 	}
 
-	fmt.Fprintf(w, "a power cut has shortened %s; write anew, remove, or dfsctl repair accept PATH:\n",
+	fmt.Fprintf(w, "a power cut has shortened %s; rewrite, remove, or run dfsctl repair accept PATH:\n",
 		cli.Count(s.Count, "file"))
 	shown := s.Files[:min(len(s.Files), shortenedShownMax)]
 	for _, f := range shown {

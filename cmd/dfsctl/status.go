@@ -175,7 +175,7 @@ func printStatus(w io.Writer, status admin.Status) {
 
 	fmt.Fprintf(w, "copies %d", status.Cluster.Copies)
 	if status.Repair.ExtentsBelowTarget > 0 {
-		fmt.Fprintf(w, "; below their layout: %s, %s",
+		fmt.Fprintf(w, "; under-replicated: %s, %s",
 			plural.Count(status.Repair.ExtentsBelowTarget, "extent", "extents"),
 			cluster.FormatBytes(status.Repair.BytesBelowTarget))
 		if status.Repair.Running {
@@ -227,7 +227,7 @@ func describeUnready(self admin.SelfStatus) string {
 // printStuckFiles lists the files whose last writes the drive does not take, if there are any.
 func printStuckFiles(w io.Writer, status admin.Status) {
 	if len(status.StuckFiles) > 0 {
-		fmt.Fprintln(w, "not stored yet; make room on the drive before this peer stops:")
+		fmt.Fprintln(w, "not stored yet; free up space on the drive before this peer stops:")
 	}
 	for _, f := range status.StuckFiles {
 		fmt.Fprintf(w, "  %s\n", locate.DrivePath{MountPoint: status.Self.Mount}.DisplayPath(f))
@@ -304,19 +304,19 @@ func formatLink(p admin.PeerStatus) string {
 func printAbsence(w io.Writer, p admin.PeerStatus, now time.Time) {
 	timeFromNow := func(t *time.Time) time.Duration { return t.Sub(now).Abs().Round(time.Second) }
 	if why := p.AwayText(); why != "" {
-		fmt.Fprintf(w, "%s is away because %s\n", p.Name, why)
+		fmt.Fprintf(w, "%s is offline because %s\n", p.Name, why)
 	}
 	switch {
 	case p.AwaySince != nil && p.RepairProblem != "":
-		fmt.Fprintf(w, "%s has been away for %s; %s\n", p.Name, timeFromNow(p.AwaySince), p.RepairProblem)
+		fmt.Fprintf(w, "%s has been offline for %s; %s\n", p.Name, timeFromNow(p.AwaySince), p.RepairProblem)
 	case p.AwaySince != nil && p.RepairDone:
-		fmt.Fprintf(w, "%s has been away for %s; nothing is left to copy\n", p.Name, timeFromNow(p.AwaySince))
+		fmt.Fprintf(w, "%s has been offline for %s; nothing is left to copy\n", p.Name, timeFromNow(p.AwaySince))
 	case p.AwaySince != nil && p.RepairAt.After(now):
-		fmt.Fprintf(w, "%s has been away for %s; its copies are made elsewhere in %s\n", p.Name,
+		fmt.Fprintf(w, "%s has been offline for %s; its data is re-replicated in %s\n", p.Name,
 			timeFromNow(p.AwaySince),
 			timeFromNow(p.RepairAt))
 	case p.AwaySince != nil:
-		fmt.Fprintf(w, "%s has been away for %s; its copies are made elsewhere\n", p.Name, timeFromNow(p.AwaySince))
+		fmt.Fprintf(w, "%s has been offline for %s; its data is re-replicated\n", p.Name, timeFromNow(p.AwaySince))
 	case p.MaintenanceUntil != nil:
 		fmt.Fprintf(w, "%s is in maintenance for another %s\n", p.Name, timeFromNow(p.MaintenanceUntil))
 	}

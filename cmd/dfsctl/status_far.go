@@ -25,7 +25,7 @@ func printFarPeer(w io.Writer, status admin.Status, p admin.PeerStatus) {
 		return
 	}
 
-	fmt.Fprintf(w, "%s gets its copies later, at %s/s: ", p.Name, cluster.FormatBytes(far.BytesPerSecond))
+	fmt.Fprintf(w, "%s is replicated to asynchronously, at %s/s: ", p.Name, cluster.FormatBytes(far.BytesPerSecond))
 	if far.BehindBytes == 0 {
 		fmt.Fprint(w, "nothing waits")
 	} else {
@@ -37,7 +37,8 @@ func printFarPeer(w io.Writer, status admin.Status, p admin.PeerStatus) {
 		case far.Full:
 			fmt.Fprint(w, ", but it is full")
 		case status.Repair.UnreadableBytes > 0:
-			fmt.Fprint(w, "; lost bytes wait until their files are deleted, also from the trash and from snapshots")
+			fmt.Fprint(w,
+				"; lost data stays pending until its files are deleted, also from the trash and from snapshots")
 		case status.Cluster.Health == admin.Healthy:
 			fmt.Fprint(w, formatTimeLeft(new(float64(far.BehindBytes)/float64(far.BytesPerSecond))))
 		}
@@ -46,7 +47,7 @@ func printFarPeer(w io.Writer, status admin.Status, p admin.PeerStatus) {
 
 	switch {
 	case far.NoState != "":
-		fmt.Fprintf(w, "%s has no whole state of the drive: %s\n", p.Name, far.NoState)
+		fmt.Fprintf(w, "%s has no complete off-site snapshot: %s\n", p.Name, far.NoState)
 	case far.StateCurrent:
 		fmt.Fprintf(w, "%s has the drive as it is now, unchanged for %s\n", p.Name, formatAge(*far.State))
 	case far.State != nil:

@@ -17,13 +17,13 @@ import (
 func printBackupWarnings(w io.Writer, status admin.Status) {
 	for _, r := range status.Restores {
 		if r.Path == "" {
-			fmt.Fprintf(w, "warning: a restore is incomplete, so its folder is closed (%s status)\n",
+			fmt.Fprintf(w, "warning: a restore is incomplete, so its directory is kept private (%s status)\n",
 				locate.AdminCommand(status))
 			continue
 		}
 		fmt.Fprintf(w, "warning: the restore of %s is incomplete, so its files may be missing or contain zeros\n",
 			cli.Printable(filepath.Join(status.Self.Mount, string(r.Path))))
-		fmt.Fprintf(w, "  unless it still runs, go on with: %s %s\n", locate.AdminCommand(status), r.Command)
+		fmt.Fprintf(w, "  unless it is still running, resume it with: %s %s\n", locate.AdminCommand(status), r.Command)
 	}
 	for _, b := range status.Backups {
 		switch b.State {

@@ -15,7 +15,7 @@ func TestStatusPromisesNoImpossibleRepair(t *testing.T) {
 		var out strings.Builder
 		printAbsence(&out, admin.PeerStatus{Name: "b", AwaySince: &since, RepairAt: &due, RepairProblem: "no room"},
 			now)
-		if want := "b has been away for 1h0m0s; no room\n"; out.String() != want {
+		if want := "b has been offline for 1h0m0s; no room\n"; out.String() != want {
 			t.Errorf("got %q, want %q", out.String(), want)
 		}
 	}

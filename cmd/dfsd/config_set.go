@@ -188,7 +188,7 @@ func storeChange(
 		case "disk":
 			err = peerdir.CheckNewDisks(cfg)
 			outcome.Warnings = append(outcome.Warnings,
-				"this setting only adds disks; dfsctl disk remove takes one away")
+				"this setting only adds disks; dfsctl disk remove removes one")
 		}
 		if err != nil {
 			return outcome, nil, err

@@ -22,7 +22,7 @@ func printDisksHint(out io.Writer, cfg peerconf.Config) {
 	mounts, _ := mounttab.Mounts()
 	others := slices.DeleteFunc(peerconf.RunningPeers(mounts), func(data string) bool { return data == cfg.Data })
 	if len(others) == 1 && !cfg.NoStore { // somebody who runs several knows why
-		fmt.Fprintf(out, "note: a peer runs on this machine already. A further disk needs no second peer, only "+
+		fmt.Fprintf(out, "note: a peer runs on this machine already. An additional disk needs no second peer, only "+
 			"dfsd up --disk DIR, or now: dfsctl disk add DIR --data %s\n", others[0])
 	}
 }

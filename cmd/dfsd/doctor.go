@@ -225,7 +225,7 @@ func checkPeer(ctx context.Context, dataDir string) doctorCheckResult {
 
 	switch {
 	case err != nil:
-		return failedCheck("peer", "look into its log; or end it, then dfsd up", "it runs and does not answer: %v", err)
+		return failedCheck("peer", "check its log; or stop it, then dfsd up", "it runs and does not answer: %v", err)
 	case status.Self.Unmounted:
 		return failedCheck("peer", peerdir.RemountHint(dataDir), "somebody has unmounted its drive")
 	case status.Self.Advice != "":
@@ -244,7 +244,7 @@ func checkPeer(ctx context.Context, dataDir string) doctorCheckResult {
 	case status.Cluster.Health != admin.Healthy:
 		next := "start the machines that are missing, or dfsctl peer remove those that are gone for good"
 		if slices.ContainsFunc(status.Peers, func(p admin.PeerStatus) bool { return p.State == "draining" }) {
-			next += "; if a drain cannot end, add a peer, or dfsctl peer undrain"
+			next += "; if a drain cannot finish, add a peer, or dfsctl peer undrain"
 		}
 		if unmet := client.UnmetLayoutsOf(ctx, status); unmet != nil {
 			advice := cli.UnmetAdvice(unmet, status.Self.Mount)
@@ -269,7 +269,8 @@ func checkPeerClocks(ctx context.Context, dataDir string) doctorCheckResult {
 	case err != nil:
 		return passedCheck("time", "unknown: %v", err)
 	case st.Cluster.ClockProblem != "":
-		return failedCheck("time", "set the wrong clock, and keep it synchronized (on Linux: timedatectl set-ntp true)",
+		return failedCheck("time",
+			"correct the clock that is wrong, and keep it synchronized (on Linux: timedatectl set-ntp true)",
 			"%s", st.Cluster.ClockProblem)
 	}
 	return passedCheck("time", "no peer's clock is known to differ by over a minute")
@@ -284,7 +285,7 @@ func checkBeacons(ctx context.Context, dataDir string) doctorCheckResult {
 	case err != nil:
 		return passedCheck("nearby", "unknown: %v", err)
 	case nearby.Problem != "":
-		return failedCheck("nearby", "end the program that has UDP port 9050, or dfsd config set no-beacon true",
+		return failedCheck("nearby", "stop the program that uses UDP port 9050, or dfsd config set no-beacon true",
 			"no beacons: %s", nearby.Problem)
 	case nearby.Off:
 		return passedCheck("nearby", "this peer uses no beacons")
@@ -313,7 +314,7 @@ func checkData(dataDir string) doctorCheckResult {
 	info, err := os.Stat(dataDir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return passedCheck("data", "%s will be made", dataDir)
+		return passedCheck("data", "%s will be created", dataDir)
 	case err != nil:
 		return failedCheck("data", "choose another --data", "%v", err)
 	case isOpenToOthers(info):
@@ -340,7 +341,7 @@ func checkFreeSpace(dataDir string) doctorCheckResult {
 
 // checkPort tries to listen as the peer would.
 func checkPort(ctx context.Context, name, addr string, udp bool) doctorCheckResult {
-	fix := fmt.Sprintf("end the program that has it, or dfsd up --%s HOST:0", name)
+	fix := fmt.Sprintf("stop the program that uses it, or dfsd up --%s HOST:0", name)
 	if udp {
 		port, err := peer.OpenListeners(peer.SystemNetwork{}, addr)
 		if err != nil {

@@ -73,7 +73,7 @@ var kernelFeatures = []struct {
 	{6, 16, "names that change at once on all mounts (6.16)"},
 	{6, 13, "noticing late answers about files that left its memory (6.13)"},
 	{6, 8, "telling a killed dfsd up from a power cut (6.8)"},
-	{6, 6, "shared maps of files that are open for appending (6.6)"},
+	{6, 6, "shared mmap of files that are open for appending (6.6)"},
 	{6, 5, "a restart under the mount of a crashed daemon (6.5)"},
 }
 
@@ -110,9 +110,9 @@ func checkMountPoint(point string) doctorCheckResult {
 		info, err := os.Stat(existing)
 		if err == nil && info.IsDir() &&
 			unix.Faccessat(unix.AT_FDCWD, existing, unix.W_OK|unix.X_OK, unix.AT_EACCESS) == nil {
-			return passedCheck("mount", "%s will be made", point)
+			return passedCheck("mount", "%s will be created", point)
 		}
-		return failedCheck("mount", "choose another --mount", "%s cannot be made in %s", point, existing)
+		return failedCheck("mount", "choose another --mount", "%s cannot be created in %s", point, existing)
 	}
 
 	if err := mount.CheckPoint(point); err != nil {
@@ -166,7 +166,7 @@ func checkMemory() doctorCheckResult {
 		return passedCheck("memory", "unknown")
 	}
 	if free < memoryMin {
-		return failedCheck("memory", "end other programs: a peer needs about "+cluster.FormatBytes(memoryMin),
+		return failedCheck("memory", "stop other programs: a peer needs about "+cluster.FormatBytes(memoryMin),
 			"%s available", cluster.FormatBytes(int64(free)))
 	}
 	return passedCheck("memory", "%s available", cluster.FormatBytes(int64(free)))

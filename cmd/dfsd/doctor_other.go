@@ -36,7 +36,7 @@ func checkMounts(string) doctorCheckResult {
 	return passedCheck("mounts", "they end with their daemon here")
 }
 
-func checkMemory() doctorCheckResult { return passedCheck("memory", "not looked at on this system") }
+func checkMemory() doctorCheckResult { return passedCheck("memory", "not checked on this system") }
 
 func checkOpenFileLimit(peerconf.Config) doctorCheckResult {
 	return passedCheck("files", "no limit known")

@@ -57,7 +57,7 @@ func queryAbilities(ctx context.Context, cfg peerconf.Config, running bool) (tas
 func checkPrograms(ctx context.Context, cfg peerconf.Config, running bool) doctorCheckResult {
 	abilities, err := queryAbilities(ctx, cfg, running)
 	if err != nil {
-		return failedCheck("programs", "look into the log of dfsd up",
+		return failedCheck("programs", "check the log of dfsd up",
 			"the control plane does not say which it can run: %v", err)
 	}
 	if native := nativeRuntime(abilities.Runtimes); running && native.Missing != "" && native.Trusted != "" {

@@ -46,7 +46,7 @@ func checkSamba() []doctorCheckResult {
 // later.
 func checkNetworkManager(root fs.FS, cfg peerconf.Config) []doctorCheckResult {
 	exists := func(path string) bool { _, err := fs.Stat(root, path); return err == nil }
-	const problem = "NetworkManager ends the network before this peer is ready to sleep"
+	const problem = "NetworkManager disconnects the network before this peer is ready to sleep"
 	switch {
 	case !exists("run/NetworkManager"):
 		return nil
@@ -87,7 +87,7 @@ func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg peerconf.Config) [
 	}
 
 	// A nested subvolume would be worse: a rollback leaves it in a snapshot, and Timeshift deletes it with that.
-	fix := "stop the peer, move the files into a new subvolume beside @, not inside it, and mount that in their place"
+	fix := "stop the peer, move the files into a new subvolume next to @, not inside it, and mount that in their place"
 	if timeshift.Btrfs {
 		dirs = slices.DeleteFunc(dirs, func(dir string) bool { return !timeshift.snapshotsDir(mounts, dir) })
 	} else { // rsync also enters the drive itself

@@ -103,7 +103,7 @@ func clusterConflictError(dataDir, token string) error {
 	t, err := identity.ParseToken(token)
 	if err != nil {
 		return fault.New("join", fault.Conflict,
-			"%s belongs to a member of cluster %s already, and the token is mistyped or cut off", dataDir, name)
+			"%s belongs to a member of cluster %s already, and the token is mistyped or truncated", dataDir, name)
 	}
 	if t.Cluster != id {
 		return fault.New("join", fault.Conflict, "%s belongs to a member of cluster %s already, and the token is of %s",

@@ -50,7 +50,7 @@ func sendAddresses(c *cobra.Command, dataDir string, addrs []string, settings ma
 	cli.PrintFound(c.OutOrStdout(), found)
 	fmt.Fprintf(c.OutOrStdout(), "the peer in %s runs already, and connects now\n", cli.Printable(dataDir))
 	if before, err := peerconf.RememberedFlags(dataDir); err == nil && settingsDiffer(before, settings) {
-		fmt.Fprintln(c.OutOrStdout(), "note: other flags have no effect on a peer that runs")
+		fmt.Fprintln(c.OutOrStdout(), "note: other flags have no effect on a running peer")
 	}
 	return nil
 }

@@ -24,7 +24,7 @@ func costsOfLeaving(ctx context.Context, client *admin.Client, status admin.Stat
 	self, err := client.PeerInfo(ctx, status.Self.ID)
 	if 0 < self.CopiesWithout && self.CopiesWithout < self.CopiesWanted { // without any, the daemon refuses
 		costs = append(costs, fmt.Sprintf("the other machines can keep only %d of the %d copies that layouts ask for; "+
-			"start those that are away, or add one that stores data, with dfsctl token create",
+			"start those that are offline, or add one that stores data, with dfsctl token create",
 			self.CopiesWithout, self.CopiesWanted))
 	}
 
@@ -36,8 +36,8 @@ func costsOfLeaving(ctx context.Context, client *admin.Client, status admin.Stat
 	}
 
 	if names := dependentsOfRelay(ctx, client, status); len(names) > 0 {
-		costs = append(costs, strings.Join(names, ", ")+" reach each other through this machine, and may be cut off "+
-			"from each other without it; let a machine join that all of them can reach")
+		costs = append(costs, strings.Join(names, ", ")+" reach each other through this machine, "+
+			"and may be disconnected from each other without it; let a machine join that all of them can reach")
 	}
 	return costs, err
 }

@@ -30,7 +30,7 @@ func checkLogins(ctx context.Context, dataDir string) doctorCheckResult {
 	case len(logins.Conflicts) > 0:
 		return failedCheck("logins", fixesText(logins.Fixes)+forgetText(logins.Conflicts), "%s", loginsText(logins))
 	}
-	return passedCheck("logins", "%s", cmp.Or(loginsText(logins), "names and numbers agree on all peers"))
+	return passedCheck("logins", "%s", cmp.Or(loginsText(logins), "names, UIDs and GIDs agree on all peers"))
 }
 
 // loginsWarning returns the lines about logins for a peer that has joined, or "" if all is well.
@@ -65,7 +65,7 @@ func loginsText(logins admin.Logins) string {
 func forgetText(conflicts []people.Conflict) string {
 	for _, c := range conflicts {
 		if c.Former != "" {
-			return "; or, if the account was only renamed or no files have the old number: dfsctl people forget " +
+			return "; or, if the account was only renamed or no files have the old ID: dfsctl people forget " +
 				c.Former
 		}
 	}

@@ -132,7 +132,7 @@ func printSalvageReport(w io.Writer, report salvage.Report, to string) {
 		fmt.Fprintln(w, "note:", cli.PrintableText(note))
 	}
 	for _, s := range report.FarStates {
-		fmt.Fprintf(w, "the far copy also has the files as they were at %s: run again with another --to, and "+
+		fmt.Fprintf(w, "the off-site snapshot also has the files as they were at %s: run again with another --to, and "+
 			"--only %s\n", s.Time.Local().Format(time.DateTime), s.Path)
 	}
 	if report.List != "" {

@@ -215,7 +215,7 @@ func refuseSecondJoin(dataDir string, cfg peerconf.Config, token string) error {
 	}
 	hint += " to start it, or join with another --data"
 	if datadir.WasOnlyMember(dataDir) && !datadir.HasOldDrives(dataDir) {
-		hint += fmt.Sprintf("; to give up that cluster and all its files: dfsd stop --data %s, rm -r %s, join again",
+		hint += fmt.Sprintf("; to discard that cluster and all its files: dfsd stop --data %s, rm -r %s, join again",
 			dataDir, dataDir)
 	}
 	return alreadyMemberError(dataDir, token, hint)

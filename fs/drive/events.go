@@ -87,10 +87,10 @@ func (d *Mount) lockLimitEvents() func(locking.ReachedLimit) {
 // reportRescued raises the event for late changes that are kept under another name.
 func (d *Mount) reportRescued(ino meta.Ino, partial bool) {
 	d.noteLateLoss()
-	text := "while this machine was away, others changed or removed a file or folder that it had just written; " +
+	text := "while this machine was offline, others changed or removed a file or directory that it had just written; " +
 		"its version is kept under another name, which dfsctl events shows on this machine"
 	if partial {
-		text += "; it may be partial, without the bytes that had arrived earlier"
+		text += "; it may be partial, without the data that had arrived earlier"
 	}
 	d.Events.Add("file rescued", text, "file", d.pathOf(ino))
 }
@@ -102,7 +102,7 @@ const pathsPerEvent = 100
 func (d *Mount) reportRefusedChanges(paths []string) {
 	d.noteLateLoss()
 	for chunk := range slices.Chunk(paths, pathsPerEvent) {
-		d.Events.Add("changes refused", "while this machine was away, others changed files that it had just "+
+		d.Events.Add("changes refused", "while this machine was offline, others changed files that it had just "+
 			"removed, renamed or changed; their changes stay, and dfsctl events shows the paths on this machine",
 			"files", strings.Join(chunk, ", "))
 	}

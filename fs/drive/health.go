@@ -55,7 +55,7 @@ func (d *Mount) LogWriteBack(ctx context.Context, age time.Duration) error {
 	}
 
 	if lostAt := time.Duration(d.lastLateLoss.Load()); lostAt != 0 && lostAt >= began {
-		return fault.New("write-back", fault.Conflict, "changes that were made while this machine was cut off "+
+		return fault.New("write-back", fault.Conflict, "changes that were made while this machine was disconnected "+
 			"conflict with those of another machine; dfsctl events shows the files")
 	}
 	return fault.WrapKind("flush", fault.Busy, err)

@@ -124,7 +124,7 @@ func filesWithoutReplica(v *meta.StateView, peers []cluster.PeerID, limit int) (
 }
 
 var obstacleTexts = map[meta.RepairObstacle]string{
-	meta.NoRoom:     "the other peers lack the room to replace its copies",
+	meta.NoRoom:     "the other peers lack the space to replace its copies",
 	meta.FewMembers: "too few peers are left to replace its copies",
 	meta.NoSource:   "some of its data cannot be read or copied without it",
 }
@@ -133,7 +133,7 @@ var obstacleTexts = map[meta.RepairObstacle]string{
 func (d *MemberDataDependencies) RepairProblem(id cluster.PeerID) string {
 	members := d.Roster.View()
 	if members.Far(id) {
-		return "no other peer replaces its far copies"
+		return "no other peer replaces its off-site copies"
 	}
 
 	var stayingPeers, fullPeers []cluster.PeerID

@@ -195,7 +195,7 @@ func (d *Mount) awaitInherited(ctx context.Context) (bool, error) {
 
 	unsent := d.FS.HasSpools() || (d.continuesEarlierUse() && d.Unsent() != (delegate.UnsentCounts{}))
 	if unsent || d.FS.Locks().Unrecoverable(nil) || !d.Early.ledger().Valid() {
-		return false, d.abandonMount("its changes and locks cannot be restored while this peer is cut off")
+		return false, d.abandonMount("its changes and locks cannot be restored while this peer is disconnected")
 	}
 	return true, nil
 }
@@ -225,7 +225,8 @@ func (d *Mount) flushForHandover(ctx context.Context) error {
 	}
 
 	if d.hasUnsent() && !d.Driver.Serves() && d.Driver.Ready(ctx) != nil {
-		return fault.New("flush", fault.CutOff, "this peer is cut off, and has written bytes that are not stored yet")
+		return fault.New("flush", fault.CutOff,
+			"this peer is disconnected, and has written data that is not stored yet")
 	}
 
 	locksErr := d.FS.Locks().CheckHandover()

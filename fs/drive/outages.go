@@ -57,7 +57,7 @@ func (d *Mount) retryAcrossOutages(ctx context.Context, holders []cluster.PeerID
 		if !unanswered || !transient || d.Ending.Load() || d.cutOffElapsed() || !clock.Sleep(ctx, pause) {
 			stores := func(p cluster.Peer) bool { return p.Counts() }
 			if kind == fault.NoSpace && allAbsent && slices.ContainsFunc(members.Peers, stores) {
-				return fault.New("write", fault.Unreachable, "all peers that store are away")
+				return fault.New("write", fault.Unreachable, "all peers that store data are offline")
 			}
 			break
 		}

@@ -106,7 +106,7 @@ func (d *Mount) regainLocks(ctx context.Context) {
 	if lost.Why == nil {
 		return
 	}
-	loss := d.describeLockLoss("it was away")
+	loss := d.describeLockLoss("it was offline")
 	files := d.describeLockedFiles(lost.Files)
 	d.Log.Warn(loss, "why", lost.Why)
 	d.Events.Add("locks lost", loss, "files", files)
@@ -133,7 +133,7 @@ func (d *Mount) describeLockLoss(while string) string {
 		names = append(names, fmt.Sprintf("%q (process %d)", p.Name, p.ID))
 	}
 	if len(names) > 0 {
-		text += "; until then, these and their children cannot change the folders of their locked files: " +
+		text += "; until then, these and their children cannot change the directories of their locked files: " +
 			strings.Join(names, ", ")
 	}
 	return text
@@ -145,7 +145,7 @@ func (d *Mount) fenceEvents() func(origin.Process, meta.Ino) {
 	return func(p origin.Process, locked meta.Ino) {
 		if limiter.allow(locked) {
 			d.Events.Add("locks lost", fmt.Sprintf("%q (process %d) has lost a file lock, or bytes under it, and "+
-				"cannot change that file's folder; restart it", p.Name, p.ID), "file", d.pathOf(locked))
+				"cannot change that file's directory; restart it", p.Name, p.ID), "file", d.pathOf(locked))
 		}
 	}
 }

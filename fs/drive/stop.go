@@ -151,5 +151,5 @@ func (d *Mount) FlushToLeave(ctx context.Context) error {
 		return nil
 	}
 	return fault.Advise(fault.New("leave", fault.Refused, "%s are only on this machine", what),
-		"dfsctl status shows whether the drive lacks peers or room; then try again")
+		"dfsctl status shows whether the drive lacks peers or free space; then try again")
 }

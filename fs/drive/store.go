@@ -197,7 +197,7 @@ func (s *MetaStore) apply(ctx context.Context, onlySession uint64, op meta.Op,
 	}
 }
 
-const unknownOutcomeText = "this peer was away for so long that nobody knows whether it happened"
+const unknownOutcomeText = "this peer was offline for so long that nobody knows whether it happened"
 
 // unknownOutcome returns the error for a caller that has stopped waiting for an op. The error lets the caller ask for
 // the outcome later.

@@ -32,7 +32,7 @@ func (d *Mount) CheckJournal() error {
 // JournalProblem says why changes stay in the journal, or returns "". The text calls this peer by the given name.
 func (d *Mount) JournalProblem(name string) string {
 	if files := d.DescribeUnrescued(); files != "" {
-		return files + " are only on " + name + ", until the drive and its quotas have room for them"
+		return files + " are only on " + name + ", until the drive and its quotas have space for them"
 	}
 	if d.FS == nil && d.Started.Load() { // the state is current, and nothing changes the journal
 		d.countOnce.Do(func() { d.needsMount = d.Unsent().Any() })
@@ -45,7 +45,7 @@ func (d *Mount) JournalProblem(name string) string {
 
 // StuckAdvice is the next step for files whose bytes the drive does not take. Another machine may have saved such a
 // file since. Removing it would then destroy that version, and it cannot be read here for a copy.
-const StuckAdvice = "make room on the drive, but keep these files"
+const StuckAdvice = "free up space on the drive, but keep these files"
 
 // describeStuckFiles names these files, or returns "".
 func (d *Mount) describeStuckFiles() string {

@@ -61,7 +61,7 @@ func (d *Mount) watchTempFS(ctx context.Context, session uint64) error {
 		leader := d.Store.Group.Status().Leader
 		switch {
 		case d.Store.Session.ID.Load() != session:
-			return fault.Advise(fault.New("file", fault.Ended, "this peer was away for too long"), "try again")
+			return fault.Advise(fault.New("file", fault.Ended, "this peer was offline for too long"), "try again")
 		case leader == d.ID.ID() || (!leader.IsZero() && !d.Net.IsSilent(leader)):
 			leaderSeen = clock.Boot()
 		case clock.Boot()-leaderSeen >= d.Driver.LeaseTimeout():

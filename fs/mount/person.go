@@ -32,8 +32,8 @@ func ParsePerson(text string) (*WindowsUserIdentity, error) {
 		n, err := strconv.ParseUint(field, 10, 32)
 		if err != nil || n == 0 || n == math.MaxUint32 {
 			return nil, fault.Advise(
-				fault.New("person", fault.Invalid, "%q is not USER:GROUP in numbers other than root's", text),
-				`write a name, or the numbers of "id NAME", as in "1000:1000,100"; see dfsctl people list`)
+				fault.New("person", fault.Invalid, "%q is not a numeric UID:GID other than root's", text),
+				`write a name, or the IDs from "id NAME", as in "1000:1000,100"; see dfsctl people list`)
 		}
 		numbers = append(numbers, uint32(n))
 	}

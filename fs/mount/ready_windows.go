@@ -40,7 +40,7 @@ func CheckReady() error {
 	path := filepath.Join(dir, "bin", name)
 	if err := tryLoad(path); err != nil {
 		return fault.Advise(fault.New(op, fault.Unsupported, "%s does not load: %v", path, err),
-			"install WinFsp anew, or --no-mount")
+			"reinstall WinFsp, or --no-mount")
 	}
 	return nil
 }

@@ -79,7 +79,7 @@ func (j *Jobs) reportStuck() {
 		j.reportedStuck.Store(true)
 		j.repairer.opts.Log.Warn("the repair is stuck", "bytes", below)
 		j.hooks.Event("repair stuck",
-			cluster.FormatBytes(below)+" cannot be copied: the other peers are too few, full or away")
+			cluster.FormatBytes(below)+" cannot be copied: the other peers are too few, full or offline")
 	}
 }
 

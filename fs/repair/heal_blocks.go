@@ -431,7 +431,8 @@ func (rep *LocalReplicaRepairer) retireReplica(
 	ctx context.Context, v *meta.StateView, s *suspectExtent, pieces []meta.InodeExtentPair,
 ) (healOutcome, error) {
 	if pieces[0].Extent.Location.HasFarCopy(s.id, rep.Self) {
-		return outcomeRetryLater, fault.New("heal", fault.NoSpace, "no other peer can take the far copy of %v", s.id)
+		return outcomeRetryLater, fault.New("heal", fault.NoSpace, "no other peer can take the off-site copy of %v",
+			s.id)
 	}
 
 	if pieces[0].Extent.Location.IsStriped() {

@@ -23,7 +23,7 @@ import (
 // off-site before it commits (OffsiteHolders, CopyOffsite). These copies share the peer's rate limit with
 // offsiteCopiesJob.
 
-var errNeedsOffsiteCopy = fault.New("raise", fault.Busy, "it must be sent to a far peer again")
+var errNeedsOffsiteCopy = fault.New("raise", fault.Busy, "it must be sent to an off-site peer again")
 
 // offsiteThrottle limits the traffic to one off-site peer.
 type offsiteThrottle struct {
@@ -77,7 +77,7 @@ func (rp *Repairer) sendOffsite(ctx context.Context, request pool.CopyRequest, t
 }
 
 func offlineOrFullError(id cluster.PeerID) error {
-	return fault.New("far copy", fault.Unreachable, "%s is away or full", id.Short())
+	return fault.New("far copy", fault.Unreachable, "%s is offline or full", id.Short())
 }
 
 // checkOffsiteSpace returns an error if any of the peers is offline or lacks space for that many blocks.

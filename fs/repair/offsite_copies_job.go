@@ -114,7 +114,7 @@ func (f *OffsiteBacklogs) forPeer(id cluster.PeerID) *offsiteBacklog {
 func (j *Jobs) offsiteCopiesJob() job.Job {
 	return job.Job{
 		Name:     "late copies",
-		Failure:  "a far peer does not get all its copies",
+		Failure:  "an off-site peer does not get all its copies",
 		Every:    2 * time.Second,
 		Pause:    2 * time.Second,
 		PauseMax: time.Minute,

@@ -15,7 +15,7 @@ import (
 func (j *Jobs) offsiteOnlyJob() job.Job {
 	return job.Job{
 		Name:     "old bytes of far states",
-		Failure:  "old bytes of far states stay on the near peers",
+		Failure:  "old data of off-site snapshots stays at the main site",
 		Every:    time.Second,
 		Pause:    time.Second,
 		PauseMax: time.Minute,

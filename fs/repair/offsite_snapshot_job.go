@@ -22,7 +22,7 @@ const offsiteSnapshotInterval = time.Hour
 func (j *Jobs) offsiteSnapshotJob() job.Job {
 	return job.Job{
 		Name:     "far states",
-		Failure:  "the state on the far peers is not renewed",
+		Failure:  "the off-site snapshot is not renewed",
 		Every:    time.Second,
 		Pause:    time.Second,
 		PauseMax: time.Minute,
@@ -130,8 +130,8 @@ func (j *Jobs) publishOffsiteSnapshot(ctx context.Context, s *meta.FarState) err
 	err := j.advanceOffsiteSnapshot(ctx, s, meta.FarPublished)
 	if err == nil {
 		j.hooks.Event("far state offered",
-			fmt.Sprintf("the newest files may lack bytes; the far copy's earlier state of "+
-				"the whole drive stays in /%s/%s until you delete that snapshot", meta.SnapshotsName, s.PublicName()))
+			fmt.Sprintf("the newest files may lack data; the earlier off-site snapshot of the whole drive stays in "+
+				"/%s/%s until you delete that snapshot", meta.SnapshotsName, s.PublicName()))
 	}
 	return err
 }

@@ -138,7 +138,7 @@ func (s *Scrubber) initLocked() {
 
 	st, err := s.Load()
 	if err != nil {
-		s.Log.Warn("scrub: cannot load the position; beginning anew", "err", err)
+		s.Log.Warn("scrub: cannot load the position; starting over", "err", err)
 	}
 	s.state = st
 }

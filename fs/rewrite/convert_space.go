@@ -16,7 +16,7 @@ import (
 
 // errNoShardSpace means that a stripe needs space on a full peer, and would free too little there. Other stripes may
 // still fit.
-var errNoShardSpace = fault.New("convert", fault.NoSpace, "too few peers have room for a shard")
+var errNoShardSpace = fault.New("convert", fault.NoSpace, "too few peers have space for a shard")
 
 // IsNewStripeShard reports whether an extent with this owner is a shard of a new stripe, which frees replicas once it
 // is committed. Shards that repair or rebalancing copies have no session.

@@ -258,7 +258,7 @@ func (rw *Rewriter) rewriteRange(ctx context.Context, file meta.Inode, s defragR
 		}
 		if !s.fits(membersBefore, written.Location.Peers) { // the pool may have picked other peers than findRanges did
 			rw.repairer.Discard(&plan)
-			return fault.New("defragment", fault.NoSpace, "a peer has too little room to spare")
+			return fault.New("defragment", fault.NoSpace, "a peer has too little free space")
 		}
 	}
 

@@ -107,7 +107,8 @@ func (r *salvageRun) findSources() error {
 	}
 
 	if len(r.peers) == 0 && len(r.namedDisks) > 0 {
-		return fault.Advise(fault.New(op, fault.NotExist, "%s is a further disk, which cannot be read without a key",
+		return fault.Advise(fault.New(op, fault.NotExist,
+			"%s is an additional disk, which cannot be read without a key",
 			r.namedDisks[0]), "%s", disks.SalvageAdvice(r.namedDisks, r.localMember(), r.opts.To))
 	}
 	if mixedClusters {

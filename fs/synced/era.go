@@ -29,7 +29,7 @@ func (r *syncRound) checkEra(t Tree) error {
 	case driveEra != baseEra:
 		return &PauseError{WentBack, "the drive was recovered or replaced, and may lack the latest changes", keepAdvice}
 	case t.Era() != r.base.era:
-		return &PauseError{WentBack, "the drive has given up lost data, and this folder may have the last copies",
+		return &PauseError{WentBack, "the drive has discarded lost data, and this folder may have the last copies",
 			keepAdvice}
 	}
 	return nil

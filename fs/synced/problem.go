@@ -90,7 +90,7 @@ func adviceFor(err error) string {
 	case oserr.Is(err, syscall.ENOSPC) && onDrive:
 		return "remove files from the drive, or add a disk"
 	case oserr.Is(err, syscall.ENOSPC, syscall.EDQUOT):
-		return "make room on the disk; the earlier versions in " + oldDir + " may be deleted"
+		return "free up space on the disk; the earlier versions in " + oldDir + " may be deleted"
 	case oserr.Is(err, syscall.EIO) && onDrive:
 		return "it is tried again; see dfsctl status. If the drive has lost a file for good, copy yours over it"
 	case oserr.Is(err, syscall.ENAMETOOLONG):

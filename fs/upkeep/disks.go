@@ -201,7 +201,7 @@ func (sm *StoreMaintainer) RemoveDisk(ctx context.Context, d disks.DiskInfo, for
 		} else if err != nil {
 			return fault.Advise(fault.New("disk remove", fault.Refused,
 				"%s, and may have the only copy of some data", disks.Describe(d.Path, d.State)),
-				"dfsctl fsck lists the files; bring the disk back, or give them up with --force-lost")
+				"dfsctl fsck lists the files; bring the disk back, or discard them with --force-lost")
 		}
 	}
 

@@ -267,7 +267,7 @@ func (sm *StoreMaintainer) verifyAfterStart(ctx context.Context) bool {
 	if !sm.Blocks.AllDisksInUse() { // the missing disk may return with the last replica
 		v.ExistsElsewhere = newOtherHolderCheck(sm.Roster.View(), sm.ExamineAt)
 		if err := sm.Blocks.RecordAbsentDisks(); err != nil {
-			sm.Log.Warn("cannot note that a disk is away", "err", err)
+			sm.Log.Warn("cannot note that a disk is offline", "err", err)
 		}
 	}
 

@@ -90,7 +90,7 @@ func (f *FS) checkRoom(ctx context.Context, ino meta.Ino, off, end int64) error 
 	free := f.shownSpace(ctx, ino).Writable
 	need, err := f.holeBytes(ctx, ino, off, end, free)
 	if err == nil && need > free {
-		return fault.New("vfs fallocate", fault.NoSpace, "%d bytes, and room for %d", need, free)
+		return fault.New("vfs fallocate", fault.NoSpace, "%d bytes, and space for %d", need, free)
 	}
 	return err
 }

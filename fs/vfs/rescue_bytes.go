@@ -73,7 +73,7 @@ func (f *FS) readPiece(ctx context.Context, ino meta.Ino, p *rescuedPiece) ([]by
 
 	// A missing extent counts as lost only if its peers have all their disks.
 	if isGoneForGood(err) && f.opts.DiskAway(p.extent.Location) {
-		return nil, fault.New("vfs rescue", fault.Unreachable, "a disk that may have the bytes is away")
+		return nil, fault.New("vfs rescue", fault.Unreachable, "a disk that may have the data is offline")
 	}
 
 	p.lost = isGoneForGood(err)

@@ -235,7 +235,7 @@ func TestUnfinishedFarStateIsEvictedBeforeTrash(t *testing.T) {
 		s, err := h.first.Status()
 		h.Must(err)
 		if reason := peerStatus(h.first, far).Far.NoState; s.Trash.Entries != 1 ||
-			!strings.Contains(reason, "given way") {
+			!strings.Contains(reason, "was dropped") {
 			h.Failf("the trash has %d entries, and of the far state the status says %q", s.Trash.Entries, reason)
 		}
 	})

@@ -315,13 +315,13 @@ func (h *recoveryFixture) checkGivenUpPeerWaits() {
 	h.laptop.Stop()
 	h.laptop.Start()
 	h.desktop.Start()
-	h.requireRejoinBlocked(h.desktop, "it was given up")
+	h.requireRejoinBlocked(h.desktop, "it was declared lost")
 }
 
 func (h *recoveryFixture) checkReturnedServerBlocks() {
 	h.recoverWhileDesktopIsOff()
 	h.server.Start()
-	h.requireRejoinBlocked(h.server, "it was given up")
+	h.requireRejoinBlocked(h.server, "it was declared lost")
 
 	h.desktop.Start()
 	h.requireRejoinDoubted(h.desktop, "still runs")
@@ -360,7 +360,7 @@ func (h *recoveryFixture) checkUndoByRejoinBlocks() {
 	h.awaitFiles()
 
 	h.server.SetSide(0)
-	h.requireRejoinBlocked(h.server, "it was given up")
+	h.requireRejoinBlocked(h.server, "it was declared lost")
 	if r := h.rejoin(h.desktop, "0", true); !slices.Equal(r.Followers, []string{h.laptop.Name}) {
 		h.Failf("it waits for %q", r.Followers)
 	}

@@ -208,7 +208,8 @@ func TestLoggedCopyCountsOnlyOnceItHasArrived(t *testing.T) {
 					h.Failf("one copy passes for two: %+v", e)
 				}
 				h.Await("status names the risk", func() error {
-					if s := mustStatus(h.voter).Cluster; !strings.Contains(s.NextFailure, "kB has no other copy") {
+					s := mustStatus(h.voter).Cluster
+					if !strings.Contains(s.NextFailure, "kB would become unreadable") {
 						return fmt.Errorf("%+v", s)
 					}
 					return nil

@@ -95,7 +95,7 @@ func TestConflictCopyWithoutRoomKeepsPeerFromLeaving(t *testing.T) {
 
 		h.Must(laptop.Ctl(func(ctx context.Context, n *node.Node) error {
 			ok, err := n.Durable(ctx, "/new")
-			return errUnless(!ok && errors.Is(err, fault.Busy) && strings.Contains(err.Error(), "have room"))
+			return errUnless(!ok && errors.Is(err, fault.Busy) && strings.Contains(err.Error(), "have space"))
 		}))
 
 		h.Must(h.first.Use(func(d Mount) error { return removeBelow(d, "/films") }))

@@ -152,9 +152,9 @@ func TestSetupWithoutRootResumesAfterInterrupts(t *testing.T) {
 
 	// This alert hangs until the file exists.
 	screen := m.start(setup+" --join no --mount '~/drive' --snapshots daily=3 --backup '~/backup' --at 4am").
-		expect("laptop?", "laptop\r").expect("follow the other machines?", "yes\r").
+		expect("laptop?", "laptop\r").expect("right away?", "yes\r").
 		expect("alerts go?", "until test -e /tmp/go; do sleep 0.1; done\r").
-		expect("or forever?", "\r").expect("or forever?", "none\r").expect("or forever?", "5\r").
+		expect("or \"forever\")?", "\r").expect("or \"forever\")?", "none\r").expect("or \"forever\")?", "5\r").
 		answer("join? [yes] no\nRun these commands?").expect("$ dfsctl events test", ctrlC).waitForExit(130)
 	_, resume, _ := strings.Cut(screen, "with the same answers: ")
 	m.run("touch /tmp/go; echo secret >/tmp/password")

@@ -11,7 +11,7 @@ func TestRemovedUsersFilesStayPrivateUntilReturn(t *testing.T) {
 	testenv.NeedAll(t, "boots a machine")
 	m := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server")[0]
 	const grepDoctor = "(dfsd doctor || true) | grep " // its exit code covers the rest of the machine too
-	const checkAccountsAgree = grepDoctor + "'names and numbers agree'"
+	const checkAccountsAgree = grepDoctor + "'names, UIDs and GIDs agree'"
 	m.run("useradd ann; useradd carl; dfsd setup --yes; echo dear | sudo -u carl tee /dfs/carl/diary")
 	m.run("userdel carl; dfsd setup --yes; useradd dave; " + checkAccountsAgree)
 	m.run("! sudo -u dave cat /dfs/carl/diary", "...Permission denied")

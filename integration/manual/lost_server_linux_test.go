@@ -54,7 +54,7 @@ func addLaptop(server, laptop machine, usedToken, alertURL string) {
 		commands? [yes]
 		as tasks? [no]
 		run tasks? [yes] no
-		follow the other machines? [no]
+		in file managers right away? [no]
 		alerts go? [none] ` + alertURL + `
 		commands? [yes]`).waitForExit(0)
 	laptop.run("dfsd config task-cpus", "...", "task-cpus 0 ...")
@@ -125,7 +125,7 @@ func replaceServer(m machine, token, alertURL string) {
 		backup go? [/mnt/usb/backup] /mnt/absent/backup
 		backup go? [/mnt/usb/backup]
 		of day? [03:00]
-		or forever? 30
+		or "forever")? 30
 		commands? [yes]`).expect("$ dfsctl events test", "").answer("of the repository: PASSWORD").waitForExit(0)
 	m.run("dfsctl wait healthy; until dfsctl peer info server | grep 'server is.*leader'; do sleep 0.1; done")
 	m.run("dfsctl backup list --json | grep -o '\"state\": *\"[a-z]*\"'", `"state":..."good"`)

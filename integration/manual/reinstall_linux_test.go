@@ -22,7 +22,7 @@ func TestDriveSurvivesReinstallsAndServerRetirement(t *testing.T) {
 	testenv.NeedAll(t, "boots two machines")
 	machines := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server", "desktop")
 	server, desktop := machines[0], machines[1]
-	replies := append([]reply{{"this machine's numbers?", "yes"}}, backupReplies...)
+	replies := append([]reply{{"to those on the drive?", "yes"}}, backupReplies...)
 	joinDesktop := func() string {
 		desktop.run("echo " + string(tokenPattern.Find(server.output("dfsctl token create"))) + " >/root/token")
 		return desktop.start("dfsd setup --token-file /root/token").replyUntilExit(replies).waitForExit(0)

@@ -265,8 +265,8 @@ type reply struct{ question, answer string }
 
 var (
 	serverNameReply   = reply{"lost for good?", "server"}
-	serverLostReplies = []reply{serverNameReply, {"Give these files up?", "yes"}}
-	backupReplies     = []reply{{"or forever?", "30"}, {"of the repository:", "PASSWORD"}, {"once more:", "PASSWORD"}}
+	serverLostReplies = []reply{serverNameReply, {"Discard these files?", "yes"}}
+	backupReplies     = []reply{{`"forever")?`, "30"}, {"of the repository:", "PASSWORD"}, {"once more:", "PASSWORD"}}
 
 	openQuestionPattern = regexp.MustCompile(`.*(\?|\? \[.*\]|of the repository:|once more:) $`)
 	jargonPattern       = regexp.MustCompile(`.*\b(epochs?|entry|entries|extents?)\b.*`)

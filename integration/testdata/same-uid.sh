@@ -81,6 +81,6 @@ if [[ $1 = yes* ]]; then
 else
   as laptop 1000 cat dfs/ann/diary 2>&1 | grep 'Permission denied'
 fi
-on laptop dfsd doctor | grep 'names and numbers agree'
+on laptop dfsd doctor | grep 'names, UIDs and GIDs agree'
 stop laptop
 stop desktop

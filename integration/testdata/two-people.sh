@@ -36,7 +36,7 @@ on laptop $advice
 as laptop 1001 cp dfs/ann/diary dfs/ann/new
 fails as laptop 1000 cat dfs/ann/diary
 [ "$(as desktop 1000 stat -c %U:%G dfs/ann/new)" = ann:ann ]
-on laptop dfsd doctor | grep 'names and numbers agree'
+on laptop dfsd doctor | grep 'names, UIDs and GIDs agree'
 on desktop dfsctl status | fails grep 'dfsd doctor'
 
 if [ "$1" = root ]; then # the peer starts without a mapped account, and notices a new one by itself
@@ -53,7 +53,7 @@ if [ "$1" = root ]; then # the peer starts without a mapped account, and notices
   # Eve comes and goes. The laptop alone remembers her, also through a restart.
   on laptop $(on laptop dfsd doctor | grep -o 'dfsd config set map-user [^;(]*' | head -n 1)
   account desktop eve 1003
-  on desktop dfsd doctor | grep 'names and numbers agree'
+  on desktop dfsd doctor | grep 'names, UIDs and GIDs agree'
   fails on desktop dfsctl people forget eve
   stop laptop
   stop desktop
@@ -69,7 +69,7 @@ if [ "$1" = root ]; then # the peer starts without a mapped account, and notices
   until on laptop dfsctl events | grep 'number taken.*user 1003 was eve'; do sleep 0.1; done
   fails as desktop 1003 dfsctl people forget eve
   on laptop dfsctl people forget eve | grep 'user  *fay  *1003'
-  on desktop dfsd doctor | grep 'names and numbers agree'
+  on desktop dfsd doctor | grep 'names, UIDs and GIDs agree'
 fi
 stop laptop
 stop desktop

@@ -67,17 +67,17 @@ func (c *CandidatePeer) lacksRoom(t *plane.Ready) string {
 	need := loadOf(t)
 	switch {
 	case t.Terminal && c.Terminals >= terminalsMax:
-		return fmt.Sprintf("it has %d tasks at terminals, and room for %d", c.Terminals, terminalsMax)
+		return fmt.Sprintf("it has %d tasks at terminals, and capacity for %d", c.Terminals, terminalsMax)
 	case !c.hasSlots(need, c.load()) && (need.isWide || c.hasWideTask):
 		return fmt.Sprintf("its tasks use %d of %d CPUs, and the task needs %d", c.Running,
 			c.slotsFor(load{isWide: true}), need.slots)
 	case !c.hasSlots(need, c.load()):
-		return fmt.Sprintf("it has %s, and room for %d", plural.Count(c.Running, "task", "tasks"), c.Capacity)
+		return fmt.Sprintf("it has %s, and capacity for %d", plural.Count(c.Running, "task", "tasks"), c.Capacity)
 	case !c.hasMemory(need, c.load()):
 		return fmt.Sprintf("its tasks have reserved %d of %d MiB of memory, and the task needs %d", c.Reserved>>20,
 			c.Reservable()>>20, need.memory>>20)
 	case c.KeepsOut(*t):
-		return fmt.Sprintf("it keeps its room for task %d, which is larger and comes first", c.kept.task)
+		return fmt.Sprintf("it reserves its capacity for task %d, which is larger and comes first", c.kept.task)
 	}
 	return ""
 }

@@ -52,16 +52,17 @@ func TestPendingTaskListsAllReasonsToWait(t *testing.T) {
 				"host-a: it has 8 MiB of memory for tasks, and the task needs 16", "host-b: it could run it"}},
 		{submit(plane.Submit{}, plane.Spec{After: []uint64{holder, retrying}}),
 			[]string{taskID(holder) + ", which is running", taskID(retrying) + ", which is pending",
-				"host-a: it cannot run wasm programs", "host-a: it has 1 task, and room for 1",
+				"host-a: it cannot run wasm programs", "host-a: it has 1 task, and capacity for 1",
 				"host-b: it could run it"}},
 		{submit(plane.Submit{AtOnce: 1}, plane.Spec{}, plane.Spec{}) + 1,
 			[]string{"as many tasks of its array run as may at once",
-				"host-a: it cannot run wasm programs", "host-a: it has 1 task, and room for 1",
+				"host-a: it cannot run wasm programs", "host-a: it has 1 task, and capacity for 1",
 				"host-b: it could run it"}},
 		{submit(plane.Submit{}, plane.Spec{Dir: "/films"}), []string{"host-a: it cannot run wasm programs",
-			"host-a: it has 1 task, and room for 1", "host-b: it has not mounted the drive, on which the task works"}},
+			"host-a: it has 1 task, and capacity for 1",
+			"host-b: it has not mounted the drive, on which the task works"}},
 		{submit(plane.Submit{}, plane.Spec{}), []string{"host-a: it cannot run wasm programs",
-			"host-a: it has 1 task, and room for 1",
+			"host-a: it has 1 task, and capacity for 1",
 			"host-b: it is about to take it, or another that is before it"}},
 	} {
 		got := must[TaskInfo](t)(s.tasks.info(t.Context(), TaskName{ID: taskID(tc.id)})).Reasons
@@ -125,7 +126,7 @@ func TestReasonsNameKeptRoom(t *testing.T) {
 	session := mustPropose(t, peer, &plane.Open{TTL: int64(plane.TTLMax)}).ID
 	mustPropose(t, peer, &plane.Take{Session: session, Peer: "host-a", IDs: []uint64{first}, Why: []string{""}})
 
-	for i, want := range []string{"it fits no peer", "host-a keeps room for it",
+	for i, want := range []string{"it fits no peer", "host-a reserves capacity for it",
 		"it waits behind the large task " + taskID(first+2)} {
 		got := must[TaskInfo](t)(s.tasks.info(t.Context(), TaskName{ID: taskID(first + 1 + uint64(i))})).Reasons
 		if !strings.HasPrefix(got[0], want) {

@@ -29,7 +29,7 @@ func (s *Service) registerLimits(mux *http.ServeMux) {
 func roomReasons(task plane.Ready, work plane.Reply) (reasons []string) {
 	planned := assign.Candidates(work)
 	if assign.FitsNoPeer(task, planned) {
-		return []string{"it fits no peer that answers, even an idle one, so none keeps room for it: " +
+		return []string{"it fits no peer that answers, even an idle one, so none reserves capacity for it: " +
 			"submit it with less --cpus or --memory"}
 	}
 
@@ -38,10 +38,11 @@ func roomReasons(task plane.Ready, work plane.Reply) (reasons []string) {
 	for i, p := range planned {
 		switch keptFor := p.KeepsRoomFor(); {
 		case keptFor == task.ID:
-			reasons = append(reasons, p.Peer+" keeps room for it, and starts it when enough tasks have ended there")
+			reasons = append(reasons,
+				p.Peer+" reserves capacity for it, and starts it when enough tasks have ended there")
 		case p.KeepsOut(task) && unplanned[i].FitsWhenEmpty(task):
-			reasons = append(reasons, fmt.Sprintf("it waits behind the large task %d, for which %s keeps room", keptFor,
-				p.Peer))
+			reasons = append(reasons, fmt.Sprintf("it waits behind the large task %d, for which %s reserves capacity",
+				keptFor, p.Peer))
 		}
 	}
 	return reasons

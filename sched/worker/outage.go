@@ -245,7 +245,7 @@ func (w *Worker) reviewAttempts(ctx context.Context, session uint64) bool {
 			return false
 		}
 		if risk := w.reviewAttempt(a, isListed, keepsGrants, mountHarmed); risk != "" {
-			w.note(a, fmt.Sprintf("while %s was cut off, %s", a.Peer, risk))
+			w.note(a, fmt.Sprintf("while %s was disconnected, %s", a.Peer, risk))
 		}
 	}
 

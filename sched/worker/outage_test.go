@@ -260,7 +260,7 @@ func runMountFaultScenario(t *testing.T, injectFault func(*link.MountHealth), is
 	sim.checkRunningAttempt(id+1, 1)
 	sim.checkRunningAttempt(id+2, 1)
 	sim.checkRunningAttempt(id+3, 2)
-	if stderr := host.readStderr(t, id+1); strings.Contains(stderr, "was cut off") != isHarmful {
+	if stderr := host.readStderr(t, id+1); strings.Contains(stderr, "was disconnected") != isHarmful {
 		t.Errorf("standard error of the task that cannot start again: %q", stderr)
 	}
 }
@@ -346,7 +346,7 @@ func TestOneOutageGivesOneNote(t *testing.T) {
 		time.Sleep(5 * time.Second)
 
 		sim.checkRunningAttempt(id, 1)
-		if stderr := host.readStderr(t, id); strings.Count(stderr, "was cut off") != 1 {
+		if stderr := host.readStderr(t, id); strings.Count(stderr, "was disconnected") != 1 {
 			t.Errorf("standard error: %q", stderr)
 		}
 	})

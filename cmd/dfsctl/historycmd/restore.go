@@ -160,7 +160,7 @@ func (x *commands) parseRestoreRequest(
 	const next = "give --to a new path in the same drive, and move it from there"
 	target, err := x.ResolveDrivePath(c, to, true)
 	if err == nil && target.Client.Data() != p.Client.Data() {
-		err = fault.New("restore", fault.Invalid, "%s lies in another mount", cli.Printable(to))
+		err = fault.New("restore", fault.Invalid, "%s is on another mount", cli.Printable(to))
 	}
 	if err != nil {
 		return req, cli.Hint(err, next)
@@ -325,9 +325,9 @@ func printSkipped(w io.Writer, p locate.DrivePath, doc admin.VersionsRestored, r
 func copyHint(cause string, isCopy bool) string {
 	switch cause {
 	case causeReaders:
-		return "for a closed copy: dfsctl restore FILE --to NEW, with NEW in a private folder"
+		return "for a private copy: dfsctl restore FILE --to NEW, with NEW in a private folder"
 	case causeRoom:
-		return "make room and repeat the command, or give --to a path outside the quota (dfsctl quota list)"
+		return "free up space and repeat the command, or give --to a path outside the quota (dfsctl quota list)"
 	case causeTaken:
 		return "for a removed file whose name is taken: dfsctl versions FILE, then dfsctl restore with --id and --to"
 	}

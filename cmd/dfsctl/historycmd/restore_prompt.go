@@ -118,11 +118,12 @@ func (r versionRestoreCommand) printChanges(w io.Writer, sources admin.Sources) 
 	}
 
 	if joinedChanges > 0 {
-		fmt.Fprintf(w, "the list is cut by %s: it offers only the beginning of each run, but any time is an answer\n",
+		fmt.Fprintf(w,
+			"the list is shortened by %s: it shows only the start of each run of changes, but accepts any time\n",
 			cli.Count(joinedChanges, "row"))
 	}
 	if slices.ContainsFunc(sources.Changes, func(c admin.FolderChange) bool { return c.Removal }) && r.req.To == "" {
-		fmt.Fprintln(w, "a removal's number brings back only missing files; other answers also undo later saves")
+		fmt.Fprintln(w, "choosing a removal restores only missing files; other answers also undo later saves")
 	}
 	if sources.Snapshot != nil {
 		fmt.Fprintf(w, "its newest snapshot is %s, of %s\n", cli.Printable(sources.Snapshot.Snapshot),

@@ -132,7 +132,7 @@ func (r versionRestoreCommand) restoreFromTrash(sources admin.Sources) error {
 	movesOnly := doc
 	if r.dryRun {
 		return r.finish(doc, func(w io.Writer) {
-			fmt.Fprintf(w, "would restore %s from the trash, where it is since %s\n", r.DisplayPath(doc.Path),
+			fmt.Fprintf(w, "would restore %s from the trash, where it has been since %s\n", r.DisplayPath(doc.Path),
 				formatLocalTime(sources.Trash.Replaced))
 			if by := sources.Trash.By; by != nil {
 				fmt.Fprintf(w, "removed by: %s\n", by)

@@ -119,7 +119,7 @@ Because snapshots share data, removing several may free more than the sum of the
 				fmt.Fprintf(w, "deleting %s would free %s, copies not counted\n", what,
 					cluster.FormatBytes(*doc.FreedBytes))
 				if doc.TrashBytes > 0 {
-					fmt.Fprintf(w, "%s of that is in the trash, which gives way when writes need the room\n",
+					fmt.Fprintf(w, "%s of that is in the trash, which is purged when writes need the space\n",
 						cluster.FormatBytes(doc.TrashBytes))
 				}
 			} else {

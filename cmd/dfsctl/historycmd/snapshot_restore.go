@@ -191,7 +191,7 @@ func restoreError(err error, sourcePath string, leftovers restore.LeftoverStagin
 	switch {
 	case errors.Is(err, context.Canceled):
 		kind = fault.Canceled
-		hint = "the same command begins anew; nothing has changed"
+		hint = "the same command starts over; nothing has changed"
 	case errors.Is(err, restore.ErrHidden):
 		kind = fault.Conflict
 		hint = "rename the entry .snapshots on that path"
@@ -231,7 +231,7 @@ func restoreError(err error, sourcePath string, leftovers restore.LeftoverStagin
 		if kind == fault.Exist {
 			hint += "; " + remove
 		} else {
-			hint = "make room and try again; " + remove
+			hint = "free up space and try again; " + remove
 		}
 	}
 	return cli.Hint(fault.New("snapshot restore", kind, "%s", admin.Printable(text)), "%s", hint)
@@ -301,7 +301,7 @@ func printSnapshotRestore(w io.Writer, doc snapshotRestoreResult) {
 			cli.Printable(string(path)))
 	}
 	if doc.Unchanged > 0 {
-		fmt.Fprintf(w, "note: there is no room for both versions, so %s stayed in place\n",
+		fmt.Fprintf(w, "note: there is no space for both versions, so %s stayed in place\n",
 			cli.Count(doc.Unchanged, "unchanged file"))
 	}
 	for _, path := range doc.Displaced {

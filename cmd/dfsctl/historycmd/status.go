@@ -31,7 +31,7 @@ func PrintTrashStatus(w io.Writer, t admin.TrashStatus, now time.Time) {
 
 	printEarlyLoss := func(at *time.Time, why string) {
 		if at != nil && now.Sub(*at) < 7*24*time.Hour {
-			fmt.Fprintf(w, "entries of the trash went early, last at %s: %s\n",
+			fmt.Fprintf(w, "trash entries were deleted early, last at %s: %s\n",
 				at.Local().Format(time.DateTime), why)
 		}
 	}

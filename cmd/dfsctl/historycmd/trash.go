@@ -399,7 +399,7 @@ keeps and lists them, and exits with code 6.`,
 				fmt.Fprintln(w, "note: only root and the owner of a file or of its folder can delete its entries")
 			}
 			if emptied.FarBytes > 0 {
-				fmt.Fprintf(w, "%s of it stay in the far copy until that has a newer state of the drive; "+
+				fmt.Fprintf(w, "%s of it stay on the off-site peer until it has a newer snapshot; "+
 					"dfsctl wait durable asks for one now\n", cluster.FormatBytes(emptied.FarBytes))
 			}
 			if emptied.Held.Count > 0 {

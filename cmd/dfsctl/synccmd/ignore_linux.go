@@ -76,7 +76,7 @@ func (a *addSyncedFolderCommand) changePatterns(old syncer.FolderConfig, ignore 
 		return old, err
 	}
 	if len(dropped) > 0 && (previewErr != nil || len(plan.Unignored) > 0) &&
-		!a.confirm("Let the files travel that were ignored so far?") {
+		!a.confirm("Sync the files that were ignored until now?") {
 		return old, cmp.Or(a.Context().Err(), cli.Hint(fault.New(addOp, fault.Refused, "nothing was changed"),
 			"a new list replaces the old one, so repeat each --ignore that should stay"))
 	}

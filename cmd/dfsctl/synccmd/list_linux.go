@@ -130,7 +130,7 @@ func printReport(w io.Writer, r syncer.FolderStatus) {
 	printStuckPaths(w, r.Stuck)
 	printNames(w, "conflict", r.Conflicts)
 	if len(r.Conflicts) > 0 {
-		fmt.Fprintln(w, "    next: compare such a copy with the file beside it, then remove or rename the copy")
+		fmt.Fprintln(w, "    next: compare such a copy with the file next to it, then remove or rename the copy")
 		fmt.Fprintln(w, "          in the copy of a repository with linked work trees, first run: git worktree repair")
 	}
 }

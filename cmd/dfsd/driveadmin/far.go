@@ -42,7 +42,7 @@ func (r *ClusterStatusReporter) describeFarState(status *admin.FarStatus, p clus
 	case err != nil:
 		status.NoState = "the metadata cannot be read here"
 	case newestState != nil && (hints.Bad > 0 || (hints.Surveying && hints.DiskTrouble != "")):
-		status.NoState = "its last one may have gaps, because some of its copies are rotten or missing"
+		status.NoState = "its last one may have gaps, because some of its copies are corrupt or missing"
 	case newestState != nil && newestState.IsCompleteOn(p.ID):
 		status.State = new(newestState.TakenAt())
 		status.StateCurrent = states.Current && newestState == states.Newest()
@@ -51,11 +51,11 @@ func (r *ClusterStatusReporter) describeFarState(status *admin.FarStatus, p clus
 	case status.Full:
 		status.NoState = "it is too full for the first one"
 	case !p.Available():
-		status.NoState = "it is away, and has not got the first one"
+		status.NoState = "it is offline, and has not received the first one"
 	case hasLostFarData(v, r.Roster.View()):
-		status.NoState = "lost bytes hold it up; dfsctl fsck names the files"
+		status.NoState = "lost data blocks it; dfsctl fsck names the files"
 	case len(states.List) == 0 && states.Last != 0:
-		status.NoState = "the last one has given way or become a snapshot; the next begins within an hour"
+		status.NoState = "the last one was dropped or became an ordinary snapshot; the next begins within an hour"
 	default:
 		status.NoState = "the first one is still being copied"
 	}
@@ -79,10 +79,10 @@ func farTrouble(peers []admin.PeerStatus) string {
 		switch f := p.Far; {
 		case f == nil:
 		case f.Full && f.State != nil:
-			return p.Name + " is full and gets no more copies: give it more room, or delete files and run " +
+			return p.Name + " is full and gets no more copies: add capacity to it, or delete files and run " +
 				"dfsctl peer drop-state " + p.Name
 		case f.Full:
-			return p.Name + " is full and gets no more copies: give it more room, or delete new files"
+			return p.Name + " is full and gets no more copies: add capacity to it, or delete new files"
 		case f.BehindSince != nil && time.Since(*f.BehindSince) > 24*time.Hour:
 			return "data has waited for " + p.Name + " for more than a day"
 		}

@@ -38,15 +38,17 @@ func (svc *FileAdminService) DropFarState(
 	doc, ops := planDrop(states, p.ID, svc.Roster.View())
 	switch {
 	case states.NewestOn(p.ID) == nil:
-		return doc, fault.Advise(fault.New(opDropState, fault.NotExist, "%s has no earlier state of the drive", p.Name),
+		return doc, fault.Advise(fault.New(opDropState, fault.NotExist, "%s has no earlier off-site snapshot", p.Name),
 			"dfsctl status")
 	case risk != "" && !req.Force:
 		return doc, fault.Advise(fault.New(opDropState, fault.Refused,
-			"%s, so the state on %s may have the only good version of some files", risk, p.Name),
-			"bring back the peers and disks at home, and run dfsctl fsck; or the same command with --yes --force")
+			"%s, so the snapshot on %s may have the only good version of some files", risk, p.Name),
+			"bring back the peers and disks at the main site, and run dfsctl fsck; "+
+				"or the same command with --yes --force")
 	case !req.Yes:
-		return doc, fault.Advise(fault.New(opDropState, fault.Refused, "this deletes the drive's state of %s from %s, "+
-			"for good; until the next has arrived, a loss of the home leaves no version of the files that wait",
+		return doc, fault.Advise(fault.New(opDropState, fault.Refused,
+			"this permanently deletes the off-site snapshot of %s from %s; until the next has arrived, "+
+				"losing the main site leaves no version of the files that are not replicated yet",
 			doc.State.Local().Format("2006-01-02 15:04"), strings.Join(doc.Peers, " and ")),
 			"the same command with --yes")
 	}
@@ -111,5 +113,5 @@ func (svc *FileAdminService) farStatesAndRisk(
 	if lacking, err := v.Unreadable(verifiedPeers); err != nil || lacking.Blocks == 0 {
 		return states, "", err
 	}
-	return states, "some data at home is unreadable, or not checked yet", nil
+	return states, "some data at the main site is unreadable, or not checked yet", nil
 }

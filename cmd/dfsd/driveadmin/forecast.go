@@ -57,7 +57,7 @@ func assessDataRisk(
 		risk.unreadableBytes += hints[p.ID].Unreadable
 		if h := hints[p.ID]; h.Bad > 0 {
 			risk.stillCounting = risk.stillCounting || (h.Damaged > 0 && h.Bad > h.Damaged)
-			risk.uncertainty = p.Name + " has rotten or missing copies"
+			risk.uncertainty = p.Name + " has corrupt or missing copies"
 		}
 	}
 
@@ -117,7 +117,7 @@ func fullPeersClause(v cluster.View) string {
 		return ""
 	}
 	slices.Sort(names)
-	return "; no room is left on " + strings.Join(names, ", ")
+	return "; no space is left on " + strings.Join(names, ", ")
 }
 
 // fewStoringClause says which members take no data, as a clause of a sentence, or returns "".
@@ -232,7 +232,7 @@ func (r dataLossRiskSummary) describeNextFailure(v cluster.View) string {
 		}
 	}
 
-	untilClause := "most voters are back"
+	untilClause := "a quorum is back"
 	if voters == 1 {
 		untilClause = "it is back"
 	}
@@ -241,7 +241,7 @@ func (r dataLossRiskSummary) describeNextFailure(v cluster.View) string {
 	caveat := r.caveat(v, worstLoss)
 	switch {
 	case worstStopsDrive && worstLoss.Blocks > 0:
-		return fmt.Sprintf("if %s fails%s, the drive stops until %s, and %s has no other copy that is there",
+		return fmt.Sprintf("if %s fails%s, the drive stops until %s, and %s would become unreadable",
 			worstPeer, tooWord, untilClause, bytes) + caveat
 	case worstStopsDrive:
 		return fmt.Sprintf("if %s fails%s, the drive stops until %s", worstPeer, tooWord, untilClause) + caveat

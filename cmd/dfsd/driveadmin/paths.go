@@ -146,7 +146,8 @@ func (svc *FileAdminService) RequireQuorum(op string) error {
 	}
 	err := svc.Store.CutOff.Err() // it names the voters, and its kind follows --when-cut-off
 	if err == nil {
-		err = fault.Advise(fault.New(op, fault.CutOff, "too few voters answer"), "dfsctl status shows which are away")
+		err = fault.Advise(fault.New(op, fault.CutOff, "too few voters answer"),
+			"dfsctl status shows which are offline")
 	}
 	return err
 }

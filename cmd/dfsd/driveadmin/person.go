@@ -52,7 +52,8 @@ func (e *UserAccountExchange) FindPerson(ctx context.Context, name string) (*mou
 		err = fault.New("mount-as", fault.NotExist, "no admin's machine has told the groups of %s", name)
 	}
 	if err != nil {
-		return nil, fault.Advise(err, `see dfsctl people list on a running admin, or give numbers: "1000:1000,100"`)
+		return nil, fault.Advise(err,
+			`see dfsctl people list on a running admin, or give the UID and GIDs: "1000:1000,100"`)
 	}
 	return &person, nil
 }

@@ -170,7 +170,7 @@ func pinProblem(s pin.Status, size int64) (text, next string) {
 	case err == cache.ErrFull:
 		return "the cache is too small for the pins", "remove a pin, or enlarge it: dfsd config set cache SIZE"
 	case errors.Is(err, fault.NoSpace):
-		return "the disk of the cache is nearly full", "make room on the disk of the data directory"
+		return "the disk of the cache is nearly full", "free up space on the disk of the data directory"
 	case errors.Is(err, fault.CutOff), errors.Is(err, fault.Unreachable):
 		return "no peer that has the missing data answers", "dfsctl status"
 	case errors.Is(err, fault.Damaged):

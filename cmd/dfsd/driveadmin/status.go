@@ -312,7 +312,7 @@ func (r *ClusterStatusReporter) outageAccessAdvice(v cluster.View) string {
 	var suggestions []string
 	if c := r.Mounted.Config; c.Mount != "" && drive.WhenCutOff(c.WhenCutOff) != coherence.Read {
 		suggestions = append(suggestions,
-			"to read meanwhile the files that this peer can reach: dfsd config set when-cut-off read")
+			"meanwhile, to read the files that this peer can reach: dfsd config set when-cut-off read")
 	}
 	if self := v.Find(v.Self); (self != nil && self.CopyLater > 0) || (voterCount < 3 && voters.HasSpare(v.Peers)) {
 		suggestions = append(suggestions, "if the other machines are lost for good: dfsctl cluster recover")
@@ -529,15 +529,15 @@ func overallHealth(v cluster.View, s admin.Status, epochProblems map[cluster.Pee
 				fullPeersClause(v)
 	case s.Repair.ExtentsBelowTarget > 0:
 		return admin.Degraded,
-			plural.Count(s.Repair.ExtentsBelowTarget, "extent is below its copies", "extents are below their copies") +
+			plural.Count(s.Repair.ExtentsBelowTarget, "extent is under-replicated", "extents are under-replicated") +
 				fullPeersClause(v) + fewStoringClause(&v) + unmetClause(v, s.Repair)
 	case s.Repair.DamagedReplicas > 0:
 		return admin.Degraded, plural.Count(s.Repair.DamagedReplicas,
-			"replica is damaged and no peer has what it lacks: dfsctl fsck names the file",
-			"replicas are damaged and no peer has what they lack: dfsctl fsck names the files")
+			"replica is damaged and no peer has the missing blocks: dfsctl fsck names the file",
+			"replicas are damaged and no peer has the missing blocks: dfsctl fsck names the files")
 	case s.Repair.BadReplicas > 0:
 		return admin.Degraded,
-			plural.Count(s.Repair.BadReplicas, "replica is", "replicas are") + " rotten or missing, and being healed"
+			plural.Count(s.Repair.BadReplicas, "replica is", "replicas are") + " corrupt or missing, and being repaired"
 	}
 	if why := farTrouble(s.Peers); why != "" {
 		return admin.Degraded, why

@@ -49,7 +49,7 @@ func TestOverallHealth(t *testing.T) {
 			s.Cluster.VotersTarget = 3
 		}), admin.Degraded, "the voters are being reduced from 4 to 3"},
 		{"copies", healthyPeers, newStatus(func(s *admin.Status) { s.Repair.ExtentsBelowTarget = 4 }), admin.Degraded,
-			"4 extents are below"},
+			"4 extents are under-replicated"},
 	} {
 		health, reason := overallHealth(cluster.NewView(peerID(1), 1, c.peers), c.status, nil)
 		if health != c.health || !strings.Contains(reason, c.reason) || (reason == "") != (c.reason == "") {

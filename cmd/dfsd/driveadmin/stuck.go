@@ -50,7 +50,7 @@ func (f unflushableFiles) describe(paths []string) string {
 	if f.count == 0 {
 		return ""
 	}
-	state := "until the peers have room for them"
+	state := "until the peers have space for them"
 	if f.cause != nil {
 		state = "and cannot be stored (" + f.cause.Error() + ")"
 	}

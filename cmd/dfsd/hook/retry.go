@@ -100,7 +100,7 @@ func (n *AlertNotifier) retryLoop(ctx context.Context) {
 				return
 			}
 			if n.retryQueue.recordAttempt(a, err == nil) && err != nil {
-				n.log.Warn("an event has not reached the hook for a day, and is given up", "kind", a.Event.Kind,
+				n.log.Warn("an event has not reached the hook for a day, and is discarded", "kind", a.Event.Kind,
 					"text", a.Event.Text, "err", err)
 			}
 		}

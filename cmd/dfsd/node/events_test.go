@@ -41,11 +41,11 @@ func TestEventsReachAllPeersAndSurviveRestarts(t *testing.T) {
 
 		a.waitUntil("all is well", a.isHealthy)
 		// On a busy machine c may have been silent for a second.
-		earlierCount := a.countEvents("peer away", "c has been away")
+		earlierCount := a.countEvents("peer away", "c has been offline")
 		c.stop()
 		for _, peer := range []*testPeer{a, b} {
 			peer.waitUntil("it is told of c", func() bool {
-				return peer.countEvents("peer away", "c has been away") == earlierCount+1
+				return peer.countEvents("peer away", "c has been offline") == earlierCount+1
 			})
 			peer.waitUntil("it is told of the end of the repair",
 				func() bool { return peer.countEvents("repair done", "copies again") > 0 })
@@ -55,7 +55,7 @@ func TestEventsReachAllPeersAndSurviveRestarts(t *testing.T) {
 		b = startPeer(t, b.dataDir, withShortGrace)
 		b.waitUntil("it still knows", func() bool {
 			return b.countEvents("disk", "nearly full") == 1 &&
-				b.countEvents("peer away", "c has been away") == earlierCount+1
+				b.countEvents("peer away", "c has been offline") == earlierCount+1
 		})
 	})
 }

@@ -60,7 +60,7 @@ func TestReplicaOnDeadPeerIsReportedUnreachable(t *testing.T) {
 			status, err := peer.Status(t.Context())
 			if err != nil || status.Cluster.Health != admin.Degraded ||
 				!strings.Contains(status.Cluster.NextFailure, "the drive stops") ||
-				!strings.Contains(status.Cluster.NextFailure, "no other copy that is there") {
+				!strings.Contains(status.Cluster.NextFailure, "would become unreadable") {
 				t.Errorf("%s: %q, %v", status.Cluster.Health, status.Cluster.NextFailure, err)
 			}
 		}

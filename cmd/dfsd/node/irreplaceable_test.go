@@ -39,10 +39,10 @@ func TestStatusAndEventsPromiseOnlyPossibleRepairs(t *testing.T) {
 
 				b.stop()
 				a.waitUntil("the grace time is over", func() bool {
-					return a.countEvents("peer away", "b has been away") > 0
+					return a.countEvents("peer away", "b has been offline") > 0
 				})
 				repairPossible := c.problem == ""
-				if promised := a.countEvents("peer away", "made elsewhere") > 0; promised != repairPossible ||
+				if promised := a.countEvents("peer away", "is re-replicated") > 0; promised != repairPossible ||
 					a.countEvents("peer away", c.problem) == 0 {
 					t.Errorf("events: %+v", a.events.Since(0))
 				}

@@ -251,7 +251,7 @@ func (n *Node) writeFinalCopies(stopTime time.Time) {
 	_ = n.upkeep.Blocks.Sync(ctx) // the closing syncs again, and reports errors
 	n.checkpoints.FinishCopies(ctx)
 	if ctx.Err() != nil {
-		n.log.Warn("the stop had no time to renew the checkpoint on every further disk")
+		n.log.Warn("the stop had no time to renew the checkpoint on every additional disk")
 	}
 }
 

@@ -293,7 +293,7 @@ func (p *SidecarBackend) Propose(ctx context.Context, op plane.Op) (plane.Result
 			// Raft snapshot meanwhile, it has skipped some log entries, and cannot tell whether op was among them.
 			if p.State.Session.Snapshots.Load() != snapshots {
 				return res, fault.New("plane", fault.Timeout,
-					"this peer was away for so long that nobody knows whether it happened")
+					"this peer was offline for so long that nobody knows whether it happened")
 			}
 			if err := p.State.Session.Wait(ctx, p.State); err != nil {
 				return res, err

@@ -176,7 +176,7 @@ func (d *dialogue) showPlan(steps []planStep, isLastPlan bool) {
 		d.printLine("  %s", s)
 	}
 	if !isLastPlan {
-		d.printLine("The further questions depend on the result.")
+		d.printLine("The remaining questions depend on the result.")
 	}
 }
 

@@ -54,7 +54,7 @@ func TestPlanFollowsMachineKindAndPeerLoss(t *testing.T) {
 		"Enter takes no vote":          {newMachine, "", install + " --vote no", "/srv/disk/dfs-data (40"},
 		"a new laptop":                 {newMachine, "laptop", install + " --vote no --no-store", ""},
 		"a data disk": {newMachine, "always on,2,/srv/disk",
-			install + " --vote yes --zone desktop --data /srv/disk/dfs-data", "write a whole path"},
+			install + " --vote yes --zone desktop --data /srv/disk/dfs-data", "write an absolute path"},
 		"Enter changes no member": {nil, "", "", ""},
 		"beside a server":         {nil, "sometimes off", set + "vote no", ""},
 		"without a server": {func(s *machineState) { s.status.Peers[0].Vote = "spare" }, "sometimes off",
@@ -65,7 +65,7 @@ func TestPlanFollowsMachineKindAndPeerLoss(t *testing.T) {
 
 		"windows follow": {nil, "desktop,,,,yes", set + "vote no; " + set + "inotify watched", "git status"},
 		"Enter keeps all events": {func(s *machineState) { s.settings["inotify"] = "all" }, "desktop", set + "vote no",
-			"follow the other machines? [yes]"},
+			"in file managers right away? [yes]"},
 
 		"a script recovers nothing": {driveStopped, script, "error", "First try to start server"},
 		"nor does Enter":            {driveStopped, "", "error", "/new"},
@@ -73,7 +73,7 @@ func TestPlanFollowsMachineKindAndPeerLoss(t *testing.T) {
 		"nor a machine without copies": {func(s *machineState) { driveStopped(s); s.status.Peers[1].NoStore = true },
 			"server", "error", ""},
 		"the name recovers":    {driveStopped, "server", "dfsctl cluster recover --yes", ""},
-		"Enter removes nobody": {serverAway, "", "", "server is away"},
+		"Enter removes nobody": {serverAway, "", "", "server is offline"},
 		"the removal is last": {serverAway, "server",
 			"dfsctl token create --uses 1; dfsctl peer remove server", "phone"},
 	} {

@@ -46,7 +46,7 @@ func (p *planner) planStoppedDrive() {
 	stopped := p.recovery != nil || (p.isMember && !p.running)
 	switch {
 	case p.removed:
-		p.printLine("\nThis machine is no longer a member of its drive. It can join anew.")
+		p.printLine("\nThis machine is no longer a member of its drive. It can join again.")
 		p.requirePutAside(fault.New("setup", fault.Refused, "this machine has left its drive, or was removed"))
 	case stopped && p.hasForeignToken():
 		p.printLine("\nThe token is of another drive. This machine's own drive does not run.")
@@ -70,15 +70,15 @@ func (p *planner) hasForeignToken() bool {
 func (p *planner) requirePutAside(refusal error) {
 	if !p.offerPutAside() {
 		p.err = cmp.Or(p.err, cli.Hint(refusal,
-			"if the old drive is over, run this command in a terminal, without --yes, and type aside"))
+			"if you no longer need the old drive, run this command in a terminal, without --yes, and type aside"))
 	}
 }
 
 // offerPutAside reports whether a person has chosen to join another drive. It asks for the token before the old drive
 // is touched.
 func (p *planner) offerPutAside() bool {
-	p.printLine("\nIf the old drive is over, setup can put it aside and join the new one. Nothing is deleted: this\n"+
-		"machine's data and settings move to %s.", path.Join(p.dataDir, datadir.OldDrives))
+	p.printLine("\nIf you no longer need the old drive, setup can put it aside and join the new one.\n"+
+		"Nothing is deleted: this machine's data and settings move to %s.", path.Join(p.dataDir, datadir.OldDrives))
 	if p.unsentFiles != nil {
 		p.printLine("%s", p.unsentFiles.Describe(unsentShownMax))
 	}

@@ -28,7 +28,7 @@ type dataDirCandidate struct {
 // diskQuestion is not among the questions, because --data also selects an existing peer.
 var diskQuestion = &question{flag: "data", parse: func(text string) (string, error) {
 	if !strings.HasPrefix(text, "/") && !strings.HasPrefix(text, "~") {
-		return "", invalidError("%q: write a whole path", text)
+		return "", invalidError("%q: write an absolute path", text)
 	}
 	return parsePath(text)
 }}

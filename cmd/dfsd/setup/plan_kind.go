@@ -157,13 +157,13 @@ func (p *planner) planInotify() {
 	}
 	enabled := cmp.Or(p.settings["inotify"], off) != off
 	wanted := p.askYesNo(fileManagersQuestion, switchText(enabled),
-		"File managers can show the changes of other machines at once. "+
-			"The price is a slower \"git status\".\nShould open windows follow the other machines?")
+		"File managers can refresh when another machine changes a file, "+
+			"at the cost of a slower \"git status\".\nShow changes from other machines in file managers right away?")
 	switch {
 	case wanted && !enabled:
-		p.addStep("let open windows follow the other machines", "dfsd", "config", "set", "inotify", "watched")
+		p.addStep("notify file managers of changes from other machines", "dfsd", "config", "set", "inotify", "watched")
 	case enabled && !wanted:
-		p.addStep("let open windows follow only this machine", "dfsd", "config", "set", "inotify", off)
+		p.addStep("notify file managers of local changes only", "dfsd", "config", "set", "inotify", off)
 	}
 }
 
@@ -197,8 +197,8 @@ func (p *planner) shouldLaptopStore() bool {
 		return p.askYesNo(storeQuestion, switchText(p.joinsDrive || !p.self().NoStore),
 			"Without this machine, files have fewer copies: only %d."+question, others)
 	case !p.self().NoStore:
-		return p.askYesNo(storeQuestion, yes, "Without this machine, no folder can have more than %d copies or shards."+
-			question, others)
+		return p.askYesNo(storeQuestion, yes,
+			"Without this machine, no directory can have more than %d copies or shards."+question, others)
 	}
 	return p.flagAnswer(storeQuestion) == yes
 }

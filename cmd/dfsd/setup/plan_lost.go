@@ -178,7 +178,7 @@ func (p *planner) planRecovery() {
 func (p *planner) planAbsentPeers() {
 	for _, removal := range p.absentPeers {
 		if p.isInteractive() && !p.joinsDrive && !slices.Contains(p.lostPeers, removal.Name) {
-			p.printLine("\n%s is away. First try to start it, and check the network.", removal.Name)
+			p.printLine("\n%s is offline. First try to start it, and check the network.", removal.Name)
 			p.printLoss(removal.LostBytes, removal.Files)
 			p.confirmPeerLost(removal.Name)
 		}
@@ -202,7 +202,7 @@ func (p *planner) confirmPeerLost(name string) bool {
 		return false
 	}
 	text, typed := p.ask(questionWithDefault{lostQuestion,
-		"To give up " + name + ", type its name.\nWhich machine is lost for good?",
+		"To remove " + name + ", type its name.\nWhich machine is lost for good?",
 		none, func(text string) error {
 			if text != name && !meansAnswer(text, no) {
 				return invalidError("write %s, or none", name)
@@ -232,8 +232,8 @@ func (p *planner) planRemoval() {
 			p.printLine("  %s", cli.Printable(name))
 		}
 		if !p.askYesNo(lostFilesQuestion, no,
-			"They can return only from the lost disks, or a backup.\nGive these files up?") {
-			p.printLine("%s stays a member. To give the files up later: dfsctl peer remove %s --force-lost",
+			"They can return only from the lost disks, or a backup.\nDiscard these files?") {
+			p.printLine("%s stays a member. To discard the files later: dfsctl peer remove %s --force-lost",
 				removal.Name, removal.Name)
 			p.printLine("A new machine can join meanwhile.")
 			return
@@ -246,7 +246,7 @@ func (p *planner) planRemoval() {
 				"and its backups' passwords and rules. They cannot return: set them up again on the new machine.", name)
 		p.printLine("If it works again after all, \"dfsd salvage\" there copies its newer files out.")
 		if len(atRisk) > 0 {
-			p.addStep("remove the lost machine, and give up its files", "dfsctl", "peer", "remove", name,
+			p.addStep("remove the lost machine, and discard its files", "dfsctl", "peer", "remove", name,
 				"--force-lost")
 		} else {
 			p.addStep("remove the lost machine, unless only it has some data", "dfsctl", "peer", "remove", name)

@@ -16,7 +16,7 @@ import (
 func (p *planner) planUnfinishedJoin() {
 	if p.hasPendingToken && p.serviceEnabled && !p.isMember {
 		p.steps = append(p.steps, planStep{
-			reason: "end the earlier attempt to join",
+			reason: "cancel the earlier attempt to join",
 			args:   []string{"dfsd", "service", "remove"},
 		}) // it takes no --data
 		p.joinsDrive = true
@@ -27,7 +27,7 @@ func (p *planner) planUnfinishedJoin() {
 func (p *planner) planService() {
 	if p.isMember {
 		if !p.running {
-			p.installService("start the peer, now and with the machine", "")
+			p.installService("start the peer, now and at boot", "")
 			p.needsReread = true
 		}
 		p.checkSameDrive()

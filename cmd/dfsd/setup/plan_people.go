@@ -30,7 +30,7 @@ func (p *planner) planIDMapping() {
 		return
 	}
 	if settings := p.chooseMaps(p.logins.Conflicts, fixes); settings != nil {
-		p.addStep("give this machine's accounts their numbers on the drive",
+		p.addStep("map this machine's UIDs and GIDs to those on the drive",
 			append([]string{"dfsd", "config", "set"}, settings...)...)
 		p.needsReread = true
 	}
@@ -57,15 +57,15 @@ func (p *planner) mapFlags() []string {
 // chooseMaps returns the names and values of the settings that translate this machine's accounts, or nil if the user
 // declines.
 func (p *planner) chooseMaps(conflicts []people.Conflict, fixes []people.Fix) []string {
-	p.printLine("\nFiles belong to numbers, and these differ between the machines, as in:")
+	p.printLine("\nFiles are owned by UID and GID, and these differ between the machines, as in:")
 	for _, c := range conflicts[:min(len(conflicts), conflictsShownMax)] {
 		p.printLine("  %s", c.Text)
 	}
 	if p.isMember {
-		p.printLine("Files that these accounts have already stored on the drive keep their numbers, " +
-			"and may need a chown.")
+		p.printLine("Files that these accounts have already stored on the drive keep their IDs, and may need a chown.")
 	}
-	p.hasUnmappedAccounts = !p.askYesNo(mapQuestion, p.defaultMapAnswer(), "Translate this machine's numbers?")
+	p.hasUnmappedAccounts = !p.askYesNo(mapQuestion, p.defaultMapAnswer(),
+		"Map this machine's user IDs to those on the drive?")
 	if p.hasUnmappedAccounts {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (p *planner) planPeople() {
 		return
 	}
 	if p.hasUnmappedAccounts {
-		p.printLine("Setup leaves people and folders alone until the numbers agree.")
+		p.printLine("Setup skips people and folders until the UIDs and GIDs agree.")
 		return
 	}
 
@@ -297,13 +297,14 @@ func (p *planner) planFolders() {
 		case !exists:
 			p.addPrivateFolder("create the private folders", account, dir)
 		case !f.isDir:
-			p.printLine("%s is no folder, and stays as it is.", dir)
+			p.printLine("%s is not a directory, and stays as it is.", dir)
 		case f.uid != account.uid && p.askYesNo(ownersQuestion, no, "%s belongs to user %d. Give it to %s?", dir, f.uid,
 			account.name):
 			p.addStep("change the owner of the folder, but not of its files", "chown", "-h", account.name+":", dir)
 		}
 		if p.folders[account.folder].worldSearchable {
-			p.printLine("%s is not private: others may enter it. To close it: chmod 700 %s", dir, cli.ShellQuote(dir))
+			p.printLine("%s is not private: others may enter it. To make it private: chmod 700 %s", dir,
+				cli.ShellQuote(dir))
 		}
 	}
 
@@ -342,7 +343,7 @@ func (p *planner) planTrash() {
 		case !hasSecond:
 			p.addPrivateFolder(why, account, p.drivePath(names[1]))
 		default:
-			p.printLine("The desktop's trash will not work for %s: two other people have the number %d.", account.name,
+			p.printLine("The desktop's trash will not work for %s: two other people have the UID %d.", account.name,
 				account.uid)
 		}
 	}
@@ -356,7 +357,7 @@ func (p *planner) planSharedFolder() {
 		p.addStep(why, "mkdir", "-m", "770", dir)
 		p.addStep(why, "dfsctl", "shared", "add", dir, "--group", p.sharedGroup)
 	case !f.isDir:
-		p.printLine("%s is no folder, and stays as it is.", dir)
+		p.printLine("%s is not a directory, and stays as it is.", dir)
 	case p.askYesNo(shareQuestion, no, "%s exists. Open all its files to %s, also private ones?", dir, p.sharedGroup):
 		p.addStep(why, "dfsctl", "shared", "add", dir, "--group", p.sharedGroup, "--yes")
 	}

@@ -28,7 +28,7 @@ func TestLaterAccountGetsGroupAndUIDInteractively(t *testing.T) {
 		"the group is missing too": {func(s *machineState) { delete(s.groups, "home") }, ",,,no",
 			"[groupadd -g 3000 home " + admitCommands, ""},
 		"Enter gives him his number":  {renumbered(false), "", "[dfsd config set map-user bob=1005]", ""},
-		"a script keeps the numbers":  {renumbered(false), script, "[]", "until the numbers agree"},
+		"a script keeps the numbers":  {renumbered(false), script, "[]", "until the UIDs and GIDs agree"},
 		"he has another one's number": {renumbered(true), ",,no", "[]", "needs an answer"},
 	} {
 		s := configuredDesktop()

@@ -56,7 +56,7 @@ func (p *planner) planPlaceholders() {
 		return
 	}
 	for _, person := range p.unreservedIDs {
-		why := "keep the number of the " + string(person.Kind) + " " + person.Name + " from new accounts"
+		why := "reserve the ID of the " + string(person.Kind) + " " + person.Name + ", so that no new account gets it"
 		number := fmt.Sprint(person.Number)
 		name := people.Placeholder(person.Number)
 		if person.Kind == people.User {

@@ -30,7 +30,7 @@ func (p *planner) planSnapshots() {
 		wanted = cmp.Or(p.snapshotSchedule, defaultSnapshots)
 	}
 
-	why := "take snapshots, and delete the scheduled ones beyond these numbers"
+	why := "take snapshots, and delete the scheduled ones beyond these counts"
 	if wanted == off {
 		why = "take no more snapshots; the present ones stay"
 	}
@@ -46,7 +46,7 @@ func (p *planner) planAlert() {
 	if current == "" && p.joinsDrive && (p.machineKind == laptop || p.self().Optional()) {
 		defaultAnswer = none
 		text = "Give the same address or command as on the other machine, to hear of failures here.\n" +
-			"A machine without copies does not report a dead server, because it may be away itself."
+			"A machine without copies does not report a dead server, because it may be offline itself."
 	} else if current == "" && p.joinsDrive {
 		defaultAnswer = none
 		text = "Give the same address or command as on the other machine, so that each reports the other."
@@ -133,7 +133,7 @@ func (p *planner) planBackup() {
 func (p *planner) askBackupRules(timeOfDay, keepRuns string) (string, string) {
 	timeOfDay, _ = p.ask(questionWithDefault{backupTimeQuestion, "At what time of day?", timeOfDay, nil})
 	keepRuns, _ = p.ask(questionWithDefault{backupKeepQuestion, "Removing old backups keeps the disk from filling.\n" +
-		"How many should stay: a number such as 30, or forever?", keepRuns, nil})
+		"How many backups do you want to keep (a number, or \"forever\")?", keepRuns, nil})
 	return timeOfDay, keepRuns
 }
 

@@ -111,7 +111,7 @@ func (p *planner) planOldDataDir() {
 	if !p.isInteractive() {
 		if p.flagAnswer(joinQuestion) == "" && p.flagAnswer(tokenQuestion) == "" {
 			p.err = cli.Hint(fault.New("setup", fault.Refused, "a new drive would lack these files"),
-				"add --data %s to go on with them, or --join no for a new drive", cli.ShellQuote(p.oldDataDirs[0]))
+				"add --data %s to keep using them, or --join no for a new drive", cli.ShellQuote(p.oldDataDirs[0]))
 		}
 		return
 	}
@@ -121,8 +121,8 @@ func (p *planner) planOldDataDir() {
 		fallback = p.oldDataDirs[0]
 	}
 	data, _ := p.ask(questionWithDefault{keptDataQuestion,
-		"Answer none to begin anew, or if another machine runs with a copy of it.\n" +
-			"Which data should this machine go on with?", fallback, p.checkOldDataDir})
+		"Answer none to start from scratch, or if another machine runs with a copy of it.\n" +
+			"Which data should this machine use?", fallback, p.checkOldDataDir})
 	if p.err == nil && data != none {
 		p.dataDir = data
 		p.needsReread = true

@@ -35,7 +35,7 @@ func (p *planner) planUnfinishedRestore() {
 	repository := none
 	if p.flagAnswer(restoreQuestion) != no {
 		repository, _ = p.ask(questionWithDefault{backupQuestion, "A restore of the drive is incomplete.\n" +
-			"From which repository should it go on?", none, nil})
+			"From which repository should it resume?", none, nil})
 	}
 	if repository != none {
 		p.addRestore(repository)

@@ -39,7 +39,7 @@ func (s machineState) stoppedBackups(lost ...string) []admin.Backup {
 // describeStoppedBackup returns the text that offers a stopped backup, and whether Enter should continue it here.
 func (p *planner) describeStoppedBackup(b admin.Backup) (text string, isDefault bool) {
 	repository := string(b.Repository)
-	cause := b.Peer + " is away"
+	cause := b.Peer + " is offline"
 	if p.isOrphanedBackup(b) {
 		cause = "its machine is gone"
 	}

@@ -50,17 +50,17 @@ var (
 	storeQuestion = &question{"store", parseSwitch, "yes or no: a laptop or workstation stores copies", false}
 	spareQuestion = &question{"spare", parseSwitch, "yes or no: take the vote while the only voter is shut down", false}
 
-	fileManagersQuestion = &question{"file-managers", parseSwitch, "yes or no: open windows follow the other machines",
-		false}
+	fileManagersQuestion = &question{"file-managers", parseSwitch,
+		"yes or no: file managers show remote changes at once", false}
 	runTasksQuestion = &question{"run-tasks", parseSwitch, "yes or no: this machine runs tasks", false}
 	readableQuestion = &question{"stay-readable", parseSwitch, "yes or no: read old copies while the server is off",
 		false}
 
 	peopleQuestion = &question{"people", parseNames, "the accounts that get a folder, with commas; or none", false}
 	groupQuestion  = &question{"group", parseGroup, "their group, which gets the shared folder; or none", false}
-	mapQuestion    = &question{"map-accounts", parseSwitch, "yes or no: give accounts their numbers on the drive",
+	mapQuestion    = &question{"map-accounts", parseSwitch, "yes or no: map UIDs and GIDs to those on the drive",
 		false}
-	samePersonQuestion = &question{"same-person", parseSwitch, "yes or no: two names with one number are one person",
+	samePersonQuestion = &question{"same-person", parseSwitch, "yes or no: two names with one UID are one person",
 		false}
 	ownersQuestion = &question{"change-owners", parseSwitch, "yes or no: give existing folders to their people",
 		false}
@@ -115,7 +115,7 @@ func parseToken(text string) (string, error) {
 		}
 	}
 	return "",
-		invalidError("the token is mistyped or cut off; dfsctl token create on the other machine prints a new one")
+		invalidError("the token is mistyped or truncated; dfsctl token create on the other machine prints a new one")
 }
 
 // checkToken refuses a token that can no longer admit a machine.

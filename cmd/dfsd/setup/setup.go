@@ -81,7 +81,7 @@ func run(ctx context.Context, d *dialogue, reader machineStateReader, checkTasks
 	p := newPlanner(d)
 	changed := false
 	if d.isInteractive() {
-		d.printLine("Enter takes the answer in brackets. Nothing changes before you have agreed to a plan.")
+		d.printLine("Press Enter to accept the answer in brackets. Nothing changes before you have agreed to a plan.")
 	}
 
 	for {
@@ -116,7 +116,7 @@ func run(ctx context.Context, d *dialogue, reader machineStateReader, checkTasks
 		}
 
 		if err != nil && changed {
-			return cli.Hint(err, "to go on with the same answers: %s", p.resumeCommand())
+			return cli.Hint(err, "to continue with the same answers: %s", p.resumeCommand())
 		} else if err != nil {
 			return err
 		}

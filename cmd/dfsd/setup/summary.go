@@ -47,11 +47,11 @@ func (d *dialogue) warnOfGaps(s machineState) {
 	}
 	storingPeers := slices.DeleteFunc(slices.Clone(s.status.Peers), func(x admin.PeerStatus) bool { return x.NoStore })
 	warn(len(storingPeers) == 1, "all files are on one machine; run dfsd setup on a second one")
-	warn(!s.serviceEnabled, "the peer does not start with the machine; dfsd service install changes that")
+	warn(!s.serviceEnabled, "the peer does not start at boot; dfsd service install changes that")
 	warn(s.serviceEnabled && !s.lingerEnabled,
 		"the peer ends when you log out; loginctl enable-linger %s changes that, and "+
 			"needs sudo on some systems", s.user)
-	warn(len(s.logins.Conflicts) > 0, "accounts have different numbers on the machines, so people may get "+
+	warn(len(s.logins.Conflicts) > 0, "accounts have different UIDs or GIDs on the machines, so people may get "+
 		"each other's files (dfsd doctor)")
 	warn(len(s.logins.Conflicts) == 0 && s.logins.LockedOut != "", "%s", s.logins.LockedOut)
 

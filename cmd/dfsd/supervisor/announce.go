@@ -112,7 +112,7 @@ func AwaitReady(ctx context.Context, client *admin.Client, out io.Writer, before
 func (s *Supervisor) printCreated(ctx context.Context, client *admin.Client, status admin.Status) {
 	copies := "copies 1 until a second peer joins" // not from status, which may already list a second peer
 	if s.cfg.NoStore {
-		copies = "no room for data until a peer joins that stores"
+		copies = "no space for data until a peer that stores data joins"
 	} else if s.cfg.Copies == 1 {
 		copies = "copies 1"
 	} else if s.cfg.Copies > 1 {
@@ -180,9 +180,10 @@ func (s *Supervisor) printJoined(ctx context.Context, client *admin.Client, stat
 	}
 	storingPeers := slices.DeleteFunc(status.Peers, func(p admin.PeerStatus) bool { return p.NoStore || p.Far != nil })
 	if need, room := roomForCopies(status, storingPeers); need > room {
-		fmt.Fprintf(s.out, "warning: the further copies need up to %s, and there is room for %s. When that is used, "+
-			"writes to the drive fail.\nnext: dfsctl disk add DIR; or dfsd config set capacity SIZE, or "+
-			"dfsd config set no-store true\n", cluster.FormatBytes(need), cluster.FormatBytes(room))
+		fmt.Fprintf(s.out,
+			"warning: the additional copies need up to %s, and there is space for %s. When that is used up, "+
+				"writes to the drive fail.\nnext: dfsctl disk add DIR; or dfsd config set capacity SIZE, or "+
+				"dfsd config set no-store true\n", cluster.FormatBytes(need), cluster.FormatBytes(room))
 	}
 
 	if below := status.Repair.BytesBelowTarget; below > 0 && cli.IsTerminal(os.Stderr) {
@@ -233,7 +234,7 @@ func (s *Supervisor) mountSummary(status admin.Status) (lines string) {
 		lines += "this peer is a spare: the machine that went off last must come on first\n"
 	}
 	if s.cfg.CopyLater > 0 {
-		lines += fmt.Sprintf("this peer gets its copies later, at %s/s; to change that: %s\n",
+		lines += fmt.Sprintf("this peer is replicated to asynchronously, at %s/s; to change that: %s\n",
 			cluster.FormatBytes(s.cfg.CopyLater), s.howToSet("copy-later", "0"))
 	}
 	return lines

@@ -65,8 +65,9 @@ func (s *Supervisor) changeSettings(
 	outcome, edits, err := s.saveSettings(sources, req.Change)
 	onlyCapacity := slices.Equal(req.Change.Names(), []string{"capacity"})
 	if onlyCapacity && errors.Is(err, fault.Refused) && s.hasStuckWrites(ctx) { // a flag overrides the setting
-		return outcome, cli.Hint(fault.New("config", fault.Refused, "%s; a stop would lose writes that wait for room",
-			fault.Text(err)), "make room with a new directory, which may be on the same disk: dfsctl disk add DIR:SIZE")
+		return outcome, cli.Hint(fault.New("config", fault.Refused,
+			"%s; a stop would lose writes that wait for free space", fault.Text(err)),
+			"add capacity with a new directory, which may be on the same disk: dfsctl disk add DIR:SIZE")
 	}
 	differs := func(name string) bool { return outcome.Values[name].Text != s.valuesInEffect()[name].Text }
 	if err != nil || !slices.ContainsFunc(req.Change.Names(), differs) {

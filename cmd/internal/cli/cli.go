@@ -127,7 +127,7 @@ func defaultNextStep(program string, err error) string {
 		return "dfsctl peer list"
 	case fault.ReadOnly:
 		if program == "dfsd" {
-			return "look for errors of the disk (dmesg), then dfsd up; or join anew with another data directory"
+			return "look for errors of the disk (dmesg), then dfsd up; or join again with another data directory"
 		}
 	}
 	return lastResortCommand

@@ -27,8 +27,8 @@ type lowSpaceWarning struct{ kind, text string }
 var (
 	warnNearlyFull = lowSpaceWarning{"drive nearly full",
 		"the drive is nearly full, and writes fail once it is full"}
-	warnNoRoomForCopies = lowSpaceWarning{"no room", "a repair or a drain has no room for its copies"}
-	warnNoRoomForNames  = lowSpaceWarning{"no room", "the disks of the metadata have no room for new names"}
+	warnNoRoomForCopies = lowSpaceWarning{"no room", "a repair or a drain has no space for its copies"}
+	warnNoRoomForNames  = lowSpaceWarning{"no room", "the metadata disks have no space for new files"}
 )
 
 // SpaceAlarm tells people when they must make room, and how. All exported fields are required.
@@ -55,7 +55,7 @@ func (a *SpaceAlarm) Job() job.Job {
 		Every:    time.Second,
 		PauseMax: time.Minute,
 		Step:     a.step,
-		Failure:  "the room of the drive is not known",
+		Failure:  "the drive's free space is not known",
 	}
 }
 
@@ -132,7 +132,7 @@ func (s *SizeEstimator) IsFull(v *meta.StateView, members cluster.View, metadata
 // ShortageNote describes the shortage that concerns writes now, and how to end it, or returns "".
 func (s *SizeEstimator) ShortageNote(v *meta.StateView, members cluster.View, metadataFull bool) string {
 	if !metadataFull && s.IsFull(v, members, false) {
-		return lowSpaceWarning{text: "writes fail until there is room"}.advice(v)
+		return lowSpaceWarning{text: "writes fail until space is freed"}.advice(v)
 	}
 	if found := s.shortages(v, members, metadataFull); len(found) > 0 {
 		return found[0].advice(v)
@@ -193,7 +193,7 @@ func (s lowSpaceWarning) advice(v *meta.StateView) string {
 		text += ", then dfsctl snapshot remove DIR NAME... for all that still keep them (dfsctl snapshot list)"
 	}
 	if schedules, _ := v.Schedules(); len(schedules) > 0 {
-		text += "; dfsctl snapshot exclude DIR leaves a busy folder out of later snapshots"
+		text += "; dfsctl snapshot exclude DIR leaves a busy directory out of later snapshots"
 	}
 	text += "; or "
 	if s == warnNoRoomForNames {

@@ -35,7 +35,7 @@ func costlyFarState(v *meta.StateView) (uint64, error) {
 func (pg *Purger) dropFarState(ctx context.Context, number uint64) error {
 	_, err := pg.Propose(ctx, meta.AdvanceFarState{Number: number, Step: meta.FarYields})
 	if err == nil {
-		pg.Event("far state dropped", "space is short, so the unfinished state for the far copy is given up")
+		pg.Event("far state dropped", "space is short, so the unfinished off-site snapshot is discarded")
 	} else if errors.Is(err, fault.NotExist) || errors.Is(err, fault.Conflict) { // it has gone or arrived meanwhile
 		return nil
 	}

@@ -167,8 +167,9 @@ func (pg *Purger) rescueFile(ctx context.Context, v *meta.StateView, e meta.Tras
 	}
 
 	if err == nil {
-		pg.Event("file rescued", "a machine that was away has written to a file that a synced folder had replaced or "+
-			"removed; its version is kept as a conflict copy, or in its owner's lost+found directory")
+		pg.Event("file rescued",
+			"a machine that was offline has written to a file that a synced folder had replaced or "+
+				"removed; its version is kept as a conflict copy, or in its owner's lost+found directory")
 	}
 	return err
 }

@@ -93,8 +93,8 @@ func (pg *Purger) checkYields(members cluster.View) (noYieldPeers []cluster.Peer
 			if age >= freedSpaceDelay && !y.reported {
 				y.reported = true
 				pg.Event("trash",
-					fmt.Sprintf("deleting %s has brought no room on %s, so the trash and snapshots stay: "+
-						"a snapshot of its own file system (btrfs, ZFS) probably keeps the bytes, or another program "+
+					fmt.Sprintf("deleting %s has freed no space on %s, so the trash and snapshots stay: "+
+						"a snapshot of its own file system (btrfs, ZFS) probably keeps the data, or another program "+
 						"fills the disk", cluster.FormatBytes(y.predictedBytes), p.Name))
 			}
 		case age > yieldWindow:

@@ -44,7 +44,7 @@ var reasons = map[SkipCause]string{
 	Database:    "single files would damage a database",
 	OtherType:   "it is or was no regular file, or its folder is none now",
 	Temporary:   "a program has removed it like a temporary file",
-	NoRoom:      "the drive or the quota has no room for it",
+	NoRoom:      "the drive or the quota has no space for it",
 	Changed:     "it or its version has changed meanwhile",
 	Taken:       "another file has its name now",
 	Moved:       "it was moved to a place that you may not see",

@@ -33,7 +33,7 @@ func newStartupRefuser(device int, after time.Duration, l *ledger.Ledger, log *s
 		if !clock.Sleep(ctx, after) {
 			return
 		}
-		log.Warn("programs that use the mount get errors: this peer is still opening its data, or cut off")
+		log.Warn("programs that use the mount get errors: this peer is still opening its data, or disconnected")
 		if err := refuseAll(ctx, device, l); err != nil {
 			log.Warn("programs that use the mount wait", "err", err)
 		}

@@ -320,7 +320,8 @@ func (m *Manager) CheckHandover() error {
 	case lockCount > meta.InheritedLocksMax:
 		return fault.New(op, fault.Unsupported, "programs have %d, and can keep %d", lockCount, meta.InheritedLocksMax)
 	case registry.unconfirmed.Load() != nil || m.mount.CutOff() != nil:
-		return fault.New(op, fault.CutOff, "programs cannot keep them while this peer is cut off, so first close %s",
+		return fault.New(op, fault.CutOff,
+			"programs cannot keep them while this peer is disconnected, so first close %s",
 			m.lockingPrograms())
 	}
 	return nil

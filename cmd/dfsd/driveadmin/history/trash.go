@@ -94,7 +94,7 @@ func (svc *RestoreService) RestoreTrash(ctx context.Context, req admin.TrashAsk)
 			}
 			if errors.Is(err, fault.Quota) {
 				err = fault.New("restore", fault.Quota, "%q does not fit into its quota", result.Path)
-				next = "make room, or raise the limit that dfsctl quota list shows; then " + next
+				next = "free up space, or raise the limit that dfsctl quota list shows; then " + next
 			}
 			return result, fault.Advise(err, "%s", next)
 		}

@@ -57,7 +57,7 @@ func (r *backupRun) cleanUpFullDisk(ctx context.Context, diskFullErr error) erro
 			"restic -r " + cli.ShellQuote(string(r.Repository)) + " prune --max-repack-size 0"
 	}
 	return withCause(causeFull, cli.Hint(fmt.Errorf("%w. %s", fault.WithoutAdvice(diskFullErr), outcome),
-		"leave large files out with --exclude, or make room there; restic forget --prune removes old backups"))
+		"leave large files out with --exclude, or free up space there; restic forget --prune removes old backups"))
 }
 
 // pruneLeftovers deletes the packs that no snapshot uses. It repacks nothing, because that needs room.

@@ -303,11 +303,12 @@ func (r *resticRunner) explainExit(code int, stderr string, out *resticOutput) e
 	case code == exitLocked || stderrHas("already locked"):
 		return failure(causeLocked, fault.Busy, "wait until the other restic has ended; if none runs, restic unlock")
 	case diskFull && stderrHas("restic-temp-pack-", "restic-check-cache-"):
-		return failure(causeTempDiskFull, fault.NoSpace, "make room there, or repeat the command with another TMPDIR")
+		return failure(causeTempDiskFull, fault.NoSpace,
+			"free up space there, or repeat the command with another TMPDIR")
 	case diskFull && cache != "" && stderrHas(cache+string(filepath.Separator)):
-		return failure(causeTempDiskFull, fault.NoSpace, "make room there, or choose another RESTIC_CACHE_DIR")
+		return failure(causeTempDiskFull, fault.NoSpace, "free up space there, or choose another RESTIC_CACHE_DIR")
 	case diskFull:
-		return failure(causeFull, fault.NoSpace, "make room there; restic forget --prune removes old backups")
+		return failure(causeFull, fault.NoSpace, "free up space there; restic forget --prune removes old backups")
 	// Old versions also ask whether there is a repository after a refusal or a failure of the network.
 	case code == exitMissing || (stderrHas("unable to open config file") && stderrHas(missingTexts...)):
 		return r.repository.missingError("")

@@ -92,9 +92,9 @@ func (room restoreRoom) check(need int64) error {
 		return nil
 	}
 	return cli.Hint(fault.New(opRestore, fault.NoSpace,
-		"the files need %s with their holes filled, and %s has room for %s",
+		"the files need %s with their holes filled, and %s has space for %s",
 		cluster.FormatBytes(need), room.limitedBy, cluster.FormatBytes(room.bytes)),
-		"install restic 0.15 or newer, which keeps holes, or make room; then repeat the command")
+		"install restic 0.15 or newer, which keeps holes, or free up space; then repeat the command")
 }
 
 // roomInQuotas returns the room in the tightest quota at or above a directory, which need not exist yet. A resumed

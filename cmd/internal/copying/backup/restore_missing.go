@@ -139,9 +139,9 @@ func (r *restoreRun) checkRoom(ctx context.Context) error {
 	if err != nil || st.Space == nil || r.resumedSnapshot != "" || r.missingFiles.Bytes <= st.Space.FreeBytes {
 		return err
 	}
-	return cli.Hint(fault.New(opRestore, fault.NoSpace, "the files need %s, and the drive has room for %s",
+	return cli.Hint(fault.New(opRestore, fault.NoSpace, "the files need %s, and the drive has space for %s",
 		cluster.FormatBytes(r.missingFiles.Bytes), cluster.FormatBytes(st.Space.FreeBytes)),
-		"make room, and repeat the command")
+		"free up space, and repeat the command")
 }
 
 // clearPartialRestore empties the folder of an interrupted restore of missing files. Other files may be missing by now,

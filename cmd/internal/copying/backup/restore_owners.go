@@ -39,8 +39,8 @@ func (r *restoreRun) confirmOwners(ctx context.Context, restic *resticRunner, sn
 
 	advice := "create the missing accounts under their old names"
 	if r.mapping == nil {
-		r.Note("This backup has no names, so files keep their numbers.")
-		advice = "give people their old numbers with usermod -u and groupmod -g, run dfsctl people forget for each"
+		r.Note("This backup has no names, so files keep their UIDs and GIDs.")
+		advice = "give people their old IDs with usermod -u and groupmod -g, run dfsctl people forget for each"
 	}
 	if os.Geteuid() == 0 {
 		r.Note("On this machine, these accounts get the files:\n" + r.ownersText(topEntries))

@@ -72,7 +72,7 @@ func (r *restoreRun) planOwners(ctx context.Context, restic *resticRunner, snaps
 
 	r.mapping = mapping
 	if mapping.isOwnDrive && !mapping.changesNumbers() {
-		r.Note("This is the backup's own drive, so the owners keep their numbers.")
+		r.Note("This is the backup's own drive, so the owners keep their UIDs and GIDs.")
 	} else if len(mapping.rows) > 0 {
 		r.Note("Files return to the same names:\n" + mapping.formatRows(mapping.rows))
 	}
@@ -92,7 +92,7 @@ func (r *restoreRun) restoreOwners(ctx context.Context) error {
 		return err
 	}
 	if len(mapping.rows) > shownRows {
-		r.Note("The files have further numbers:\n" + mapping.formatRows(mapping.rows[shownRows:]))
+		r.Note("The files have additional UIDs and GIDs:\n" + mapping.formatRows(mapping.rows[shownRows:]))
 	}
 
 	var reservedIDs []admin.Person
@@ -107,7 +107,7 @@ func (r *restoreRun) restoreOwners(ctx context.Context) error {
 
 	err := r.Client.RememberPeople(ctx, reservedIDs)
 	if errors.Is(err, fault.Quota) {
-		r.Note("keep the list above, because the drive cannot remember the unused numbers: " + fault.Text(err))
+		r.Note("keep the list above, because the drive cannot remember the unused IDs: " + fault.Text(err))
 		return nil
 	}
 	return err

@@ -67,7 +67,7 @@ func (r *restoreRun) awaitRound(ctx context.Context) bool {
 
 // makeRoom converts the restored files, and waits for the room. Errors are only noted: the rest may fit anyway.
 func (r *restoreRun) makeRoom(ctx context.Context, note func(string)) {
-	note("converting the restored files to stripes, to make room for the rest")
+	note("converting the restored files to stripes, to free up space for the rest")
 	conversion, err := r.Client.ApplyLayouts(ctx, r.Dir)
 	for err == nil && conversion.Running && clock.Sleep(ctx, time.Second/4) {
 		conversion, err = r.Client.Conversion(ctx, r.Dir)

@@ -120,7 +120,7 @@ func (s FolderStore) Change(ctx context.Context, f FolderConfig) error {
 		err = pair.DropPatterns(ctx, f.Ignore)
 	}
 	if err != nil {
-		return cli.Hint(err, "the local folder must be in its place, and have room; see dfsctl sync list")
+		return cli.Hint(err, "the local folder must be in its place, and have free space; see dfsctl sync list")
 	}
 	return s.writeJSON(f.ID+settingsExt, f)
 }

@@ -195,7 +195,7 @@ func writerError(w admin.Writing) error {
 		return fs.ErrPermission
 	case admin.WriterUnknown:
 		return cli.Hint(fmt.Errorf("%w: %s", synced.ErrMaybeWriter, w.Reason),
-			"it travels when that machine is back, or has been away for ten minutes")
+			"it is synced when that machine is back, or has been offline for ten minutes")
 	}
 	return errors.New(w.Reason)
 }

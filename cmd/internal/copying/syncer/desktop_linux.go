@@ -70,7 +70,7 @@ func composeNotice(notified, current FolderStatus) (title, text string) {
 	folder := cli.Printable(peerconf.AbbreviateHome(current.Local))
 	if len(newConflicts) > 0 {
 		title = fmt.Sprintf("%s has %s", folder, cli.Count(len(newConflicts), "new conflict"))
-		text = fmt.Sprintf("Compare %s with the file beside it. dfsctl sync list shows all conflicts.",
+		text = fmt.Sprintf("Compare %s with the file next to it. dfsctl sync list shows all conflicts.",
 			cli.Printable(newConflicts[0]))
 	}
 

@@ -86,7 +86,7 @@ func CheckDisk(dir string) error {
 	}
 	return cli.Hint(fault.New("data directory", fault.ReadOnly, "the disk of %s has failed (%v)", dir,
 		errors.Unwrap(err)),
-		"look for errors of the disk (dmesg), and mount it again; or join anew with another data directory")
+		"look for errors of the disk (dmesg), and mount it again; or join again with another data directory")
 }
 
 // CheckFresh refuses to create a peer in a directory with other files, because --data was probably meant to be another

@@ -25,7 +25,7 @@ func mapSetting(k people.Kind) settingDef {
 			m, err := people.Parse(k, s)
 			*c.mapOf(k) = cmp.Or(m.String(), "off")
 			if m != nil && runtime.GOOS == "windows" {
-				return cli.Hint(fault.New(string(k), fault.Invalid, "accounts of Windows have no numbers on the drive"),
+				return cli.Hint(fault.New(string(k), fault.Invalid, "Windows accounts have no UIDs on the drive"),
 					"--%s off", k.Setting())
 			}
 			return err

@@ -76,7 +76,7 @@ func dropLayout(q url.Values, size int64) (string, error) {
 	case unitErr != nil || copiesErr != nil || strings.Contains(q.Get("policy"), "=") || size < 0:
 		return "", filepage.BadRequestError("a drop needs a policy, copies, a unit and a length")
 	case unit < largestUnit && size > unit*dropExtentsMax:
-		return "", filepage.BadRequestError(fmt.Sprintf("that unit gives more than %d pieces", dropExtentsMax))
+		return "", filepage.BadRequestError(fmt.Sprintf("that unit gives more than %d extents", dropExtentsMax))
 	}
 	return fmt.Sprintf("copies=%d,policy=%s,unit=%d", copies, q.Get("policy"), unit), nil
 }

@@ -76,7 +76,7 @@ func (b *deadlineBody) Read(p []byte) (int, error) {
 	b.reachedEOF = err == io.EOF
 	if err != nil && !b.reachedEOF {
 		b.broken = true
-		err = badRequest("the request was cut off")
+		err = badRequest("the request was interrupted")
 	}
 	return n, err
 }

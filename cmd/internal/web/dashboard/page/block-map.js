@@ -78,7 +78,7 @@ export function grid(extents, peer, marked, mark) {
     const side = box.width / columns
     mark(Math.floor((event.clientY - box.top) / side) * columns + Math.floor((event.clientX - box.left) / side))
   }
-  const about = `${peer.name} has ${extents.length - (pieces.free?.length ?? 0)} of ${extents.length} pieces`
+  const about = `${peer.name} has ${extents.length - (pieces.free?.length ?? 0)} of ${extents.length} extents`
   return h(
     'svg',
     {

@@ -118,7 +118,7 @@ function heading() {
         { class: 'small faint' },
         !file && ['Drop a file, or ', h('a', { href: '#/files/' }, 'choose one of the drive'), ', to see where it is.'],
         stat && bytes(stat.size),
-        where && ` in ${count(where.extents.length, 'piece')} · ${where.layout.text.replaceAll(',', ' · ')}`
+        where && ` in ${count(where.extents.length, 'extent')} · ${where.layout.text.replaceAll(',', ' · ')}`
       )
     ),
     h(
@@ -162,16 +162,16 @@ function verdict({ self, cluster }) {
   }
   if (!where.extents.length) return ['faint', 'This file has no blocks.']
   const lost = lacking(where, peers)
-  if (lost) return ['bad', `${count(lost, 'piece')} cannot be read now.`]
+  if (lost) return ['bad', `${count(lost, 'extent')} cannot be read now.`]
   const [bad, away] = ['broken', 'amber'].map(colour =>
     peers.filter(p => where.extents.some(e => colourOf(e, p) === colour)).map(p => p.name).join(', ')
   )
   if (bad) return ['warn', `The file is whole, but copies on ${bad} are bad or missing.`]
   if (away) return ['good', `The file is still whole without ${away}.`]
-  return ['good', 'Every piece was read and checked.']
+  return ['good', 'Every extent was read and checked.']
 }
 
-const legend = { held: 'good copy', amber: 'out of reach', broken: 'bad or missing' }
+const legend = { held: 'good copy', amber: 'unreachable', broken: 'bad or missing' }
 
 /** @param {Status} status */
 function foot(status) {

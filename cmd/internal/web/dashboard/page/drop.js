@@ -19,9 +19,9 @@ const units = [512, 4 << 10, 16 << 10, 64 << 10, 256 << 10, 1 << 20, largestUnit
 
 /** @type {Record<string, string>} */
 const policies = {
-  'least-stored': 'Pieces go to the peers with the least data.',
-  balanced: 'Pieces go to fast peers with room.',
-  'lowest-latency': 'Pieces go to the fastest peers.',
+  'least-stored': 'Extents go to the peers with the least data.',
+  balanced: 'Extents go to fast peers with free space.',
+  'lowest-latency': 'Extents go to the fastest peers.',
   'local-first': 'This peer gets the first copy.'
 }
 
@@ -43,7 +43,7 @@ const unitsFor = most => units.filter(u => u === largestUnit || extentsAt(u) <= 
 /** @param {number} unit */
 function unitName(unit) {
   const name = unit >> 20 ? `${unit >> 20} MiB` : unit >> 10 ? `${unit >> 10} KiB` : `${unit} bytes`
-  return file ? `${name} · ${count(extentsAt(unit), 'piece')}` : name
+  return file ? `${name} · ${count(extentsAt(unit), 'extent')}` : name
 }
 
 /** @param {Drive} drive */

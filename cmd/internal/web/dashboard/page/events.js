@@ -56,7 +56,7 @@ export default {
   show({ names = {}, status, trouble }, redraw) {
     return [
       h('h1', null, 'Events'),
-      h('p', { class: 'lead faint' }, 'Who came and went, what failed and what was repaired. The newest is first.'),
+      h('p', { class: 'lead faint' }, 'Peers that joined or left, failures and repairs, newest first.'),
       note && !trouble && h('p', { class: 'bad' }, note),
       h(
         'div',

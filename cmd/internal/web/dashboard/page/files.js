@@ -109,8 +109,8 @@ function holders(names) {
     h(
       'p',
       { class: 'small faint' },
-      `${count(where.extents.length, 'piece')}${where.next ? ' and more' : ''}. `,
-      'Blue is a good copy, amber is out of reach or being written, red is bad.'
+      `${count(where.extents.length, 'extent')}${where.next ? ' and more' : ''}. `,
+      'Blue is a good copy, amber is unreachable or being written, red is bad.'
     )
   ]
 }

@@ -26,10 +26,10 @@ function away(p) {
   if (p.maintenance_until) return `in maintenance until ${clock(p.maintenance_until)}`
   if (!p.away_since) return ''
   const since = seconds((Date.now() - new Date(p.away_since)) / 1000)
-  if (p.repair_problem) return `away for ${since}; ${p.repair_problem}`
-  if (p.repair_done) return `away for ${since}; nothing is left to copy`
+  if (p.repair_problem) return `offline for ${since}; ${p.repair_problem}`
+  if (p.repair_done) return `offline for ${since}; nothing is left to copy`
   const left = (new Date(p.repair_at) - Date.now()) / 1000
-  return `away for ${since}; its copies are ${left > 0 ? 'made elsewhere in ' + seconds(left) : 'to be made elsewhere'}`
+  return `offline for ${since}; its data is ${left > 0 ? 're-replicated in ' + seconds(left) : 'to be re-replicated'}`
 }
 
 const well = p => ((p.state === 'alive' && !p.trouble && !p.disk_trouble) || stateOf(p) === 'away' ? 1 : 0)
@@ -58,7 +58,7 @@ export const machine = (p, leader, ...more) =>
       p.latency_ns > 0 && !gone(p) && ` · writes in ${seconds(p.latency_ns / 1e9)}`
     ),
     p.trouble && h('div', { class: 'small bad' }, p.trouble),
-    p.copy_later && h('div', { class: 'small' }, `copies later · ${bytes(p.copy_later.behind_bytes)} behind`),
+    p.copy_later && h('div', { class: 'small' }, `off-site · ${bytes(p.copy_later.behind_bytes)} behind`),
     p.copy_later?.excluded_bytes > 0 &&
       h('div', { class: 'small warn' }, `layouts keep ${bytes(p.copy_later.excluded_bytes)} from it`),
     away(p) && h('div', { class: 'small warn' }, away(p)),
@@ -75,7 +75,7 @@ function repair(r, peers, healthy) {
       'p',
       null,
       missing.length
-        ? `The copies on ${missing.join(', ')} are out of reach; ${outlook}.`
+        ? `The copies on ${missing.join(', ')} are unreachable; ${outlook}.`
         : healthy
           ? 'Every file has all its copies.'
           : peers.some(p => p.disk_trouble)
@@ -100,13 +100,13 @@ function repair(r, peers, healthy) {
       ),
     whole > 0 && r.extents_below_target > 0 && bar(r.done_bytes, whole),
     r.bad_replicas > r.damaged_replicas &&
-      h('p', null, count(r.bad_replicas - r.damaged_replicas, 'piece waits', 'pieces wait'), ' to be healed.'),
+      h('p', null, count(r.bad_replicas - r.damaged_replicas, 'replica waits', 'replicas wait'), ' to be repaired.'),
     (r.unreadable_bytes > 0 || r.damaged_replicas > 0) &&
       h(
         'p',
         { class: 'bad' },
         r.uncounted && r.unreadable_bytes ? 'Up to ' : '',
-        `${r.unreadable_bytes ? bytes(r.unreadable_bytes) : count(r.damaged_replicas, 'piece')} of files cannot be read. `,
+        `${r.unreadable_bytes ? bytes(r.unreadable_bytes) : count(r.damaged_replicas, 'extent')} of files cannot be read. `,
         h('code', null, 'dfsctl fsck'),
         ' names them.'
       )
@@ -165,7 +165,7 @@ function space({ space, peers, trash }) {
       'div',
       { class: 'small faint' },
       `${stored(peers)} on the disks, with copies`,
-      missing.length > 0 && `; ${stored(missing)} of it out of reach`
+      missing.length > 0 && `; ${stored(missing)} of it unreachable`
     )
   )
 }

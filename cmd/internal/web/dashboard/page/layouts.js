@@ -16,7 +16,7 @@ function costOf(text, peers) {
 }
 
 const spreadOf = text => text.match(/\b(ec|copies)\s*=[^,]*/i)?.[0]
-const survives = n => (n ? `the data outlasts the loss of ${count(n, 'peer')}` : 'the loss of one peer loses data')
+const survives = n => (n ? `the data survives the loss of ${count(n, 'peer')}` : 'the loss of one peer loses data')
 const stores = p => p.capacity_bytes > 0 && !p.no_store && !longAway(p) && !['lost', 'draining'].includes(p.state)
 const longAway = p => p.repair_done || (p.repair_problem && new Date(p.repair_at) <= Date.now())
 const textOf = () => [edited.spread, edited.trash, edited.other?.trim()].filter(Boolean).join(',')
@@ -25,7 +25,7 @@ const textOf = () => [edited.spread, edited.trash, edited.other?.trim()].filter(
 function votersLost(peers) {
   const voters = peers.filter(p => p.voter).length
   const lost = Math.ceil(voters / 2)
-  return voters > 1 ? `${lost} of its ${voters} voters ${lost > 1 ? 'are' : 'is'} away` : 'its only voter is away'
+  return voters > 1 ? `${lost} of its ${voters} voters ${lost > 1 ? 'are' : 'is'} offline` : 'its only voter is offline'
 }
 
 // edit changes a field, and asks for the plan when the user has paused: it walks the whole directory.
@@ -63,7 +63,7 @@ function effect(plan, room) {
 
 function trashField(layout, top, redraw) {
   const keeps = [...new Set(['off', '1d', '7d', '30d', layout.trash, ...(top ? [] : ['inherit'])])]
-  const name = k => ({ off: 'keeps nothing', inherit: 'as in the folder above' })[k] ?? 'keeps ' + inWords(k)
+  const name = k => ({ off: 'keeps nothing', inherit: 'as in the parent directory' })[k] ?? 'keeps ' + inWords(k)
   const chosen = edited.trash?.slice('trash='.length) ?? layout.trash
   const onchange = (_, e) => edit('trash', e.value === layout.trash ? undefined : 'trash=' + e.value, redraw)
   return h(
@@ -134,7 +134,7 @@ function form(layout, { dir, full, used, peers, then }, redraw) {
         class: 'wide',
         value: edited.other ?? '',
         placeholder: 'other settings, such as zones=2',
-        'aria-label': 'further settings',
+        'aria-label': 'additional settings',
         oninput: (_, e) => edit('other', e.value, redraw)
       })
     ),

@@ -48,7 +48,7 @@ const facts = p =>
       ['state', stateText(p) + (p.trouble ? ': ' + p.trouble : '')],
       ['vote', p.leader ? 'leader' : p.voter ? 'voter' : 'non-voter'],
       ['role', p.role || 'admin'],
-      ['stored', `${bytes(p.held_bytes)} in ${count(p.held_extents ?? 0, 'piece')}`],
+      ['stored', `${bytes(p.held_bytes)} in ${count(p.held_extents ?? 0, 'extent')}`],
       ['only there', p.only_bytes ? bytes(p.only_bytes) : 'nothing'],
       ['link', dash(p.link)],
       ['round trip', p.rtt_ns ? (p.rtt_ns / 1e6).toFixed(p.rtt_ns < 1e7 ? 1 : 0) + ' ms' : '-'],
@@ -130,7 +130,7 @@ const blockers = (files, mount = '') =>
 // retirement says how far a peer has been emptied, and names the next step. Info is the answer of peer info.
 function retirement(info, self) {
   const say = (colour, ...text) => h('p', { class: colour, role: 'status', id: 'retirement' }, text)
-  const held = `${bytes(info.held_bytes)} in ${count(info.held_extents, 'piece')}`
+  const held = `${bytes(info.held_bytes)} in ${count(info.held_extents, 'extent')}`
   if (isEmpty(info) && info.id === self.id) {
     return [say('good', `${info.name} is empty. It serves this page, so remove it in a terminal:`), line('dfsd leave')]
   }
@@ -139,8 +139,8 @@ function retirement(info, self) {
     const cause = `${info.name} keeps ${held}, because the other peers are too few for the copies. Add a peer.`
     return [say('warn', cause), info.blocked_by && blockers(info.blocked_by, self.mount)]
   }
-  if (info.away) return say('warn', `${info.name} went away before it was empty. It still holds ${held}.`)
-  return say(null, `${info.name} is being emptied. It still holds ${held}.`)
+  if (info.away) return say('warn', `${info.name} went offline before it was empty. It still holds ${held}.`)
+  return say(null, `${info.name} is being drained. It still holds ${held}.`)
 }
 
 // removal is the button that ends a membership. Only an empty peer is removed while it runs.

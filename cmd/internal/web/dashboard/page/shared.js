@@ -139,9 +139,9 @@ function keysOf(s, redraw) {
             redraw
           )
         )
-      : none(s.keys, prefix ? 'No key begins like that.' : 'No keys yet.'),
+      : none(s.keys, prefix ? 'No key has this prefix.' : 'No keys yet.'),
     s.keys?.more &&
-      h('p', { class: 'small faint' }, `These are the first ${keys.length}. Type how the key begins to find others.`),
+      h('p', { class: 'small faint' }, `These are the first ${keys.length}. Type a prefix to find others.`),
     same('kv list')
   )
 }

@@ -92,7 +92,7 @@ async function fate(entries) {
   if (keeps.at(-1) === 'off') return { text: `The trash is off here, and does not keep ${it}.` }
   if (keeps[0] === 'off') return { text: 'The trash does not keep all of this: it is off in some folders.' }
   if (entries.reduce((n, e) => n + (sizeOf(e) ?? 0), 0) > limit) {
-    return { text: `The trash does not keep all of this: it has room for ${bytes(limit)}.` }
+    return { text: `The trash does not keep all of this: it has space for ${bytes(limit)}.` }
   }
 
   const [usual, brief, age] = [keeps[0], rules.keep_young, rules.young_until].map(inWords)

@@ -149,7 +149,7 @@ function collect() {
         { class: 'card visit', ...target(take) },
         icon('upload'),
         h('h1', null, 'Send files to ', host.title),
-        h('p', { class: 'faint' }, `This link shows no files to anybody. It has room for ${bytes(host.room)}.`),
+        h('p', { class: 'faint' }, `This link shows no files to anybody. It has space for ${bytes(host.room)}.`),
         picker('pick', take),
         h('button', { class: 'main', onclick: () => document.getElementById('pick').click() }, 'Choose files'),
         h('p', { class: 'small faint with-mouse' }, 'or drop them here'),
