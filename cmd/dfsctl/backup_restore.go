@@ -33,7 +33,7 @@ and owner. A layout, retention, quota or schedule that you have set on DIR is ke
 "backup run".
 
 If the newest run has lost half of its files, a run is dated in the future, or the repository holds several backups,
-restore lists the runs and asks. Without a terminal, it then needs --snapshot.`,
+the command lists the runs and asks. Without a terminal, it then needs --snapshot.`,
 		Example: "  dfsctl backup restore ~/dfs --from /mnt/usb/dfs",
 		Args:    cobra.ExactArgs(1),
 	}

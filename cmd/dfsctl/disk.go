@@ -128,7 +128,7 @@ func (x *app) diskAddCmd() *cobra.Command {
 of the free space.
 
 The peer remembers the disk across restarts. Its data goes into DIR/dfs-blocks, and other files in DIR are left alone.
-For a disk that is already in use, add changes the size, cancels a removal, or records a new mount point.`,
+For a disk that is already in use, the command changes the size, cancels a removal, or records a new mount point.`,
 		Example: "  dfsctl disk add /mnt/disk-b\n  dfsctl disk add /mnt/disk-c:2T",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -158,7 +158,7 @@ func (x *app) diskRemoveCmd() *cobra.Command {
 		Use:   "remove DIR|ID",
 		Short: "move the data off a disk of this machine, and stop using it",
 		Long: `Move a disk's data to this peer's other disks, and return when the disk can be unmounted. If they
-lack the space, remove deletes entries from the drive's trash, or refuses if that would not free enough.
+lack the space, the command deletes entries from the drive's trash, or refuses if that would not free enough.
 
 The removal shows its progress, and continues after Ctrl-C or a restart; "disk add" cancels it.
 

@@ -61,8 +61,8 @@ The peer receives no new data or tasks. Its data is copied to other peers, verif
 stay readable and its mount keeps working. Its running tasks get SIGTERM and restart on other peers.
 Tasks with --at-most-once finish on the peer instead, and --wait does not wait for them.
 
-drain returns at once. Run it again to see how much is left, or use --wait; "peer undrain PEER" cancels it. While too
-few other peers can take the replicas, the data stays, new files lack a replica, and --wait fails.`,
+The command returns at once. Run it again to see how much is left, or use --wait; "peer undrain PEER" cancels it.
+While too few other peers can take the replicas, the data stays, new files lack a replica, and --wait fails.`,
 		Example:           "  dfsctl peer drain --wait attic",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: x.completePeerNames,

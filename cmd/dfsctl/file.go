@@ -53,8 +53,8 @@ func (x *app) filePutCmd() *cobra.Command {
 		Short: "copy a local file to the drive",
 		Long: `Copy LOCAL, or standard input if LOCAL is "-", to the drive, creating missing directories.
 
-The file appears atomically, and put returns once it is synced. If PATH is a directory or ends with a slash, the file
-goes into it. A new file gets the mode of LOCAL, limited by the directory's default ACL.`,
+The file appears atomically, and the command returns once it is synced. If PATH is a directory or ends with a slash,
+the file goes into it. A new file gets the mode of LOCAL, limited by the directory's default ACL.`,
 		Example: "  dfsctl file put letter.txt /docs/letter.txt",
 		Args:    cobra.ExactArgs(2),
 	}
@@ -133,8 +133,8 @@ func (x *app) fileGetCmd() *cobra.Command {
 		Short: "copy a file from the drive",
 		Long: `Copy a file from the drive to LOCAL, or to standard output if LOCAL is "-".
 
-The file appears atomically, and get returns once it is synced. If LOCAL is a directory, the file goes into it. A new
-file gets the mode of PATH.`,
+The file appears atomically, and the command returns once it is synced. If LOCAL is a directory, the file goes into
+it. A new file gets the mode of PATH.`,
 		Example: "  dfsctl file get /docs/letter.txt .",
 		Args:    cobra.ExactArgs(2),
 	}

@@ -28,7 +28,7 @@ func (x *app) fileRemoveCmd() *cobra.Command {
 		Short: "remove a file, link or empty directory from the drive",
 		Long: `Move PATH to the trash, as rm does; "dfsctl trash restore" brings it back.
 
-Where the trash is off, remove needs --force. A PATH outside all mounts must start with a slash.`,
+Where the trash is off, the command needs --force. A PATH outside all mounts must start with a slash.`,
 		Example: "  dfsctl file remove /docs/letter.txt",
 		Args:    cobra.ExactArgs(1),
 	}

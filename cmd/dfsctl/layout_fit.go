@@ -22,10 +22,10 @@ func (x *app) layoutFitCmd() *cobra.Command {
 		Long: `Lower each layout that needs more replicas than the members, including offline ones, can hold. This
 covers the trash and snapshots too.
 
-Without --yes, fit only counts the affected files and directories. It exits with code 6 if any remain.
+Without --yes, the command only counts the affected files and directories. It exits with code 6 if any remain.
 
-No file is deleted, but the former layouts do not return when more peers join, and members that are leaving or no
-longer store data lose their replicas.`,
+No file is deleted, but files end up with fewer replicas: members that are leaving or have no-store do not count, and
+can then drop theirs. The former layouts do not return when more peers join.`,
 		Args: cobra.NoArgs,
 	}
 

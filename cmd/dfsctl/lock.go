@@ -19,8 +19,8 @@ func (x *app) lockCmd() *cobra.Command {
 		Long: `List the fcntl and flock locks on one file or on all files: which program holds which byte range,
 and which programs are waiting, in queue order.
 
-Without PATH, list needs root or the peer's owner, and shows paths from the drive's root. A file that was removed, or
-that you may not see, appears as its inode number.`,
+Without PATH, the command needs root or the peer's owner, and shows paths from the drive's root. A file that was
+removed, or that you may not see, appears as its inode number.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 

@@ -24,7 +24,7 @@ func (x *app) whereCmd() *cobra.Command {
 		Long: `List a file's extents and the state of each replica: ok, missing, rotten (corrupt), writing, or
 unreachable if the peer does not answer.
 
-where also reports if the file is less safe than its layout requires. Files of up to 256 bytes are stored on every
+The command also reports if the file is less safe than its layout requires. Files of up to 256 bytes are stored on every
 peer.`,
 		Args: cobra.ExactArgs(1),
 	}

@@ -186,7 +186,7 @@ func (x *app) peerRemoveCmd() *cobra.Command {
 		Long: `Remove a peer from the cluster, with its name, sessions and vote. Its data is re-replicated from the
 remaining replicas if another peer can take it.
 
-An offline member is removed without reading any data; remove only waits for peers that are still checking their
+An offline member is removed without reading any data; the command only waits for peers that are still checking their
 stores after a start. It refuses if some data may exist only on that member. With --force-lost it neither waits nor
 refuses, and that data is lost. If other storage members are offline, the refusal names them instead, because they may
 hold the data. --also-lost declares that they will not return either, but does not remove them.
@@ -197,8 +197,8 @@ that was interrupted.
 
 --now locks a member out within seconds without its cooperation, for example after a theft. Its vote moves, and it is
 then treated as offline: nothing is copied first, and its unsent data stays there. If the vote cannot move, or the
-member may hold a last replica, remove refuses, and the member stays; in the second case, add --force-lost to discard
-that data. Because a token is enough to join, the valid tokens are listed.
+member may hold a last replica, the command refuses, and the member stays; in the second case, add --force-lost to
+discard that data. Because a token is enough to join, the valid tokens are listed.
 
 A removed peer that returns learns of its removal, and can join again as a new peer.`,
 		Example:           "  dfsctl peer remove --dry-run attic",

@@ -32,8 +32,8 @@ func (x *app) pinAddCmd() *cobra.Command {
 		Long: `Fetch everything at or below PATH that you may read into this machine's cache, and keep it up to
 date. Enable the cache with "dfsd config set cache SIZE".
 
-add shows the progress until everything is cached, and fetching continues after Ctrl-C. To read the files offline, run
-"dfsd config set when-cut-off read". Cached data never counts as a replica.`,
+The command shows the progress until everything is cached, and fetching continues after Ctrl-C. To read the files
+offline, run "dfsd config set when-cut-off read". Cached data never counts as a replica.`,
 		Example: "  dfsctl pin add ~/dfs/thesis",
 		Args:    cobra.ExactArgs(1),
 	}

@@ -40,7 +40,7 @@ func (x *app) quotaCmd() *cobra.Command {
 		Long: `Change the given limits of a directory or account, and keep the others. The value "none" removes a
 limit.
 
-For a directory, set returns once its files are counted. Programs that exceed a limit get EDQUOT.
+For a directory, the command returns once its files are counted. Programs that exceed a limit get EDQUOT.
   bytes=SIZE  files=N   total data, and number of files and directories, below DIR
 
 An ACCOUNT is user:NAME or peer:NAME; user:* and peer:* cover all accounts without such a limit of their own. Account

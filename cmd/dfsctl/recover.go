@@ -31,10 +31,10 @@ func (x *app) clusterRecoverCmd() *cobra.Command {
 		Short: "restart the cluster from this peer after a permanent loss of quorum",
 		Long: `Make the drive usable again after it has permanently lost its quorum. Run this on a surviving peer.
 
-Without --yes, recover only shows since when this peer has missed changes, and which data would be lost. With --yes,
-this peer becomes the only voter and serves the drive in that state. recover refuses while a reachable peer has a
+Without --yes, the command only shows since when this peer has missed changes, and which data would be lost. With --yes,
+this peer becomes the only voter and serves the drive in that state. The command refuses while a reachable peer has a
 leader or a newer log, or has already recovered the drive. If the peers' histories have diverged, as after a machine
-is restored from a backup, recover chooses this peer's history.
+is restored from a backup, the command chooses this peer's history.
 
 If the other peers are still running somewhere, you end up with two separate drives that can never be merged.
 
@@ -255,13 +255,13 @@ func (x *app) clusterRejoinCmd() *cobra.Command {
 		Long: `Return this peer to a cluster that was recovered without it, or whose history differs from its own.
 Until then, the peer neither serves nor deletes data.
 
-Without --yes, rejoin only shows the changes that exist on this peer alone. With --yes, it moves them to a separate
+Without --yes, the command only shows the changes that exist on this peer alone. With --yes, it moves them to a separate
 directory in the data directory, and makes the peer a member again. The peer's replicas are reused. Replicas of files
 that the other drive never had stay as long as that directory exists. Replicas of files that the other drive has
 deleted or changed are freed; to keep those files, run "dfsd salvage" first.
 
 To undo a mistaken recovery, run rejoin on the peer that was recovered. A survivor that rejoined automatically needs
---epoch to return to the old drive.`,
+--epoch to return to the old drive, which must still run on another peer.`,
 		Args: cobra.NoArgs,
 	}
 

@@ -29,7 +29,7 @@ func (x *app) sharedCmd() *cobra.Command {
 
 	remove := &cobra.Command{
 		Use:   "remove DIR",
-		Short: "stop sharing a folder, keeping its files",
+		Short: "stop sharing a directory, keeping its files",
 		Args:  cobra.ExactArgs(1),
 	}
 	remove.RunE = x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
@@ -44,19 +44,19 @@ func (x *app) sharedCmd() *cobra.Command {
 		})
 	})
 
-	group := &cobra.Command{Use: "shared", Short: "manage folders that a group shares"}
+	group := &cobra.Command{Use: "shared", Short: "manage shared folders"}
 	return cli.Group(group, x.sharedAddCmd(), list, remove)
 }
 
 func (x *app) sharedAddCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add DIR --group GROUP",
-		Short: "let a group read, write, rename and remove everything in a folder",
+		Short: "let a group read, write, rename and remove everything in a directory",
 		Long: `Make DIR a shared folder: give the group the owner's permissions on everything in it, now and in the
 future.
 
-If the group cannot read some existing files, add lists them and changes nothing without --yes. Hard-linked files keep
-their permissions. Run the command again after an interruption, or to change the group.`,
+If the group cannot read some existing files, the command lists them and changes nothing without --yes. Hard-linked
+files keep their permissions. Run the command again after an interruption, or to change the group.`,
 		Example: "  dfsctl shared add /dfs/shared --group family",
 		Args:    cobra.ExactArgs(1),
 	}

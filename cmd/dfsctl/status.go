@@ -28,7 +28,20 @@ func (x *app) statusCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
 		Short: "show health and peers; exit code 6 unless healthy",
-		Args:  cobra.NoArgs,
+		Long: `Show the cluster's health and its peers, and exit with code 6 unless it is healthy. A degraded
+cluster works, but lacks a peer or replicas, or has another problem that the output names. An unavailable one cannot
+serve the drive.
+
+  STATE     alive; suspect (missed a probe); away (offline); draining; maintenance (announced
+            downtime); lost (being removed)
+  VOTE      leader, voter, non-voter, or spare (takes over when the only voter stops)
+  ROLE      the peer's permissions: admin, user or reader
+  ZONE      its failure domain, if set
+  STORED    the size of its replicas and shards
+  CAPACITY  how much it may store, or no-store
+  LATENCY   how long a block write from this peer takes, including the disk
+  LINK      direct, inbound (opened by that peer), or relayed by another peer`,
+		Args: cobra.NoArgs,
 	}
 
 	watch := c.Flags().Bool("watch", false, "refresh every second")

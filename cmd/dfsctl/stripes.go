@@ -62,7 +62,7 @@ func (x *app) layoutConvertCmd() *cobra.Command {
 an hour after their last write. Small files are also packed into shared extents.
 
 Existing files and directories keep their own policy, unit and commit setting, and a file with a hard link outside DIR
-never becomes less safe. convert reports how many differ from DIR for these reasons, and how to change them.`,
+never becomes less safe. The command reports how many differ from DIR for these reasons, and how to change them.`,
 		Example: "  dfsctl layout set ~/dfs/photos ec=4+2\n  dfsctl layout convert --wait ~/dfs/photos",
 		Args:    cobra.ExactArgs(1),
 	}

@@ -97,7 +97,7 @@ func (x *app) lsofCmd() *cobra.Command {
 		Short: "list the programs that have a file open",
 		Long: `List the programs on all peers that have a file or directory open.
 
-For an inherited file descriptor, lsof shows the program that opened it. It does not show working directories, or
+For an inherited file descriptor, the command shows the program that opened it. It does not show working directories, or
 files that are only memory-mapped.`,
 		Args: cobra.ExactArgs(1),
 	}

@@ -27,10 +27,12 @@ func (x *app) waitCmd() *cobra.Command {
                 its layout requires
   durable PATH  all data of PATH is synced to the peers, machines and zones that its layout
                 requires, and its metadata is on two peers (one is enough with copies=1); an
-                offline peer does not lower the requirement
+                offline peer does not lower the requirement, but replicas that it synced
+                earlier still count
 
 Run "wait durable" on the machine that wrote the data. It cannot see an offline machine's unsent changes, and may miss
-data in files that are open on another machine.`,
+data in files that are open on another machine. After you raise a directory's replica count, run
+"dfsctl layout convert" first, or existing files may pass with their old count.`,
 		Example: `  dfsctl wait durable ~/dfs/photos --timeout 10m`,
 		Args:    cobra.RangeArgs(1, 2),
 	}

@@ -37,7 +37,7 @@ may list.
 A line has the log index, the operation (create, change, rename, exchange or remove) and the path within the drive.
 --json prints one document per line.
 
---from starts at an earlier index. If events were missed, watch reports that and exits with code 7.`,
+--from starts at an earlier index. If events were missed, the command reports that and exits with code 7.`,
 		Args: cobra.ExactArgs(1),
 	}
 

@@ -62,8 +62,8 @@ func doctorCommand() *cobra.Command {
 		Long: `Check what a peer needs on this machine: FUSE, free ports, disk space, memory, the clock and the
 task sandbox. Pass the same flags as to "dfsd up".
 
-doctor also finds stale mounts of earlier peers. If the peer is running, it compares the time, user and group names,
-UIDs and GIDs with the other peers. It changes nothing, and exits with code 6 if it finds a problem.`,
+The command also finds stale mounts of earlier peers. If the peer is running, it compares the time, user and group
+names, UIDs and GIDs with the other peers. It changes nothing, and exits with code 6 if it finds a problem.`,
 		Args: cobra.NoArgs,
 	}
 

@@ -25,8 +25,8 @@ func joinCommand() *cobra.Command {
 		Short: "join a cluster with a token, and start the peer",
 		Long: `Join the cluster that issued TOKEN ("dfsctl token create"), and run the peer as "dfsd up" does.
 
-"join -" reads the token from standard input, which hides it from other local users. Without TOKEN, join lists the
-clusters on the local network and asks for a token.`,
+"join -" reads the token from standard input, which hides it from other local users. Without TOKEN, the command lists
+the clusters on the local network and asks for a token.`,
 		Example:     `  dfsd join TOKEN --mount ~/dfs`,
 		Annotations: cli.Topics(joinTopics),
 		Args:        cobra.MaximumNArgs(1),
@@ -115,11 +115,11 @@ func clusterConflictError(dataDir, token string) error {
 var joinTopics = []cli.Topic{{
 	Name:  "joining",
 	Title: "ID mapping, and joining again",
-	Text: `Because files belong to UIDs and GIDs, join compares the accounts that can use this peer with those on the
-drive, after applying --map-user and --map-group. If an account has somebody else's ID, join asks whether the two are
+	Text: `Because files belong to UIDs and GIDs, dfsd compares the accounts that can use this peer with those on the
+drive, after applying --map-user and --map-group. If an account has somebody else's ID, dfsd asks whether the two are
 the same person, and maps the ID accordingly. Without a terminal, or if your mapping causes the conflict, it refuses
 and prints commands that work. --map-user off joins without a mapping.
 
-If this machine is already a member, join only passes the token's addresses to its peer, which helps after the other
-machines' addresses have changed. If the peer is running, it keeps running and join returns.`,
+If this machine is already a member, dfsd only passes the token's addresses to its peer, which helps after the other
+machines' addresses have changed. If the peer is running, it keeps running and the command returns.`,
 }}

@@ -25,12 +25,13 @@ func leaveCommand() *cobra.Command {
 		Long: `Remove the running peer from its cluster and stop it, after copying its data to other peers.
 
 The other peers verify all their replicas of that data and repair bad ones. Meanwhile the drive is read-only on this
-machine, and leave shows the progress until the peer has stopped. If leaving would lose data, or nothing could be
+machine, and the command shows the progress until the peer has stopped. If leaving would lose data, or nothing could be
 copied for a minute, the peer stays a member and the drive becomes writable again. The data directory is kept: delete
 it, or use --put-aside, before this machine joins again.
 
-leave asks for confirmation, listing all reasons, if fewer replicas would remain than the layouts require, a scheduled
-backup would stop, or other peers reach each other only through this one. Without a terminal, it then needs --yes.
+The command asks for confirmation, listing all reasons, if fewer replicas would remain than the layouts require, a
+scheduled backup would stop, or other peers reach each other only through this one. Without a terminal, it then needs
+--yes.
 
 Use --put-aside if the other machines are lost or have removed this one. It needs none of them and deletes nothing: it
 stops the peer, moves its data and settings to old-drives/ in the data directory, and lists the files that were never

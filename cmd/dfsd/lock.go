@@ -31,9 +31,9 @@ With --unlock-file, a key file unlocks the key instead, and "dfsd up" finds that
 either one works. Run lock again to change one of them; --only removes the other, and --remove removes both. Stop the
 peer before the first lock and before --remove.
 
-Without a terminal, lock reads all of standard input. The last line is the new passphrase. The line before it is the
-current one, which is optional if the key file unlocks the key. With --unlock-file or --remove, the only line is the
-current passphrase.`,
+Without a terminal, the command reads all of standard input. The last line is the new passphrase. The line before it
+is the current one, which is optional if the key file unlocks the key. With --unlock-file or --remove, the only line
+is the current passphrase.`,
 		Example: "  dfsd lock\n  dfsd lock --unlock-file /media/stick/dfs.key\n  dfsd lock --remove\n" +
 			`  printf '%s\n' "$PRESENT" "$NEW" | dfsd lock`,
 		Args: cobra.NoArgs,

@@ -27,12 +27,12 @@ func salvageCommand() *cobra.Command {
 		Long: `Copy every recoverable file from the data directories of stopped peers into DIR, without modifying
 those directories.
 
-List all the directories that you have, including damaged ones, because each fills gaps in the others. salvage finds a
-peer's additional disks itself, so list a disk only if its mount point has changed. If a data directory is lost, list
-its additional disks and any other member's data directory. A single-peer cluster needs a saved copy of identity/
-instead, since each disk holds a recent checkpoint.
+List all the directories that you have, including damaged ones, because each fills gaps in the others. The command
+finds a peer's additional disks itself, so list a disk only if its mount point has changed. If a data directory is
+lost, list its additional disks and any other member's data directory. A single-peer cluster needs a saved copy of
+identity/ instead, since each disk holds a recent checkpoint.
 
-A partly lost file is saved as NAME.partial, with zeros for the missing data. If anything is missing, salvage lists
+A partly lost file is saved as NAME.partial, with zeros for the missing data. If anything is missing, the command lists
 it, saves the list in DIR, and exits with code 6.`,
 		Example: "  dfsd salvage /mnt/disk-a/dfs /mnt/disk-b/dfs --to ~/saved\n" +
 			"  dfsd salvage /mnt/disk-b /mnt/disk-c /media/stick/identity --to ~/saved\n" +

@@ -214,7 +214,7 @@ func prepareService(c *cobra.Command, dataDir, token, main string) (undo func() 
 var installTopics = []cli.Topic{{
 	Name:  "services",
 	Title: "system, user and Windows services",
-	Text: `On Linux, services need systemd. As root, install creates a system service, with its data in /var/lib/dfs
+	Text: `On Linux, services need systemd. As root, dfsd creates a system service, with its data in /var/lib/dfs
 unless you pass --data. For other users it creates a user service, which stops at logout unless you run "loginctl
 enable-linger" once. Later commands default to the service's data directory.
 

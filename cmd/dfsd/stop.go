@@ -27,7 +27,7 @@ func stopCommand() *cobra.Command {
 		Long: `Stop the running peer and unmount the drive, as Ctrl-C in its terminal does. The peer remains a
 member, and "dfsd up" starts it again.
 
-stop waits for buffered writes. If closed files cannot be sent in time, it reports how many bytes remain on this
+The command waits for buffered writes. If closed files cannot be sent in time, it reports how many bytes remain on this
 machine, and the next start sends them. It fails if writes are lost, such as those to a file that was still open while
 the other peers were unreachable.`,
 		Args: cobra.NoArgs,

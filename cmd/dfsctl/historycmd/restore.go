@@ -28,7 +28,7 @@ func (x *commands) restoreCmd() *cobra.Command {
 		Long: `Restore a removed or changed file or directory from the trash or a snapshot.
 
 If PATH is missing, it comes from the trash, or else from the newest snapshot that has it. For an existing file,
-restore lists the versions and asks you to choose. For a directory, it lists the latest changes and asks for one of
+the command lists the versions and asks you to choose. For a directory, it lists the latest changes and asks for one of
 them or for a time; choosing a removal restores only the missing files. Without a terminal, use --at, --id or "dfsctl
 trash restore".
 
@@ -39,8 +39,8 @@ a single point in time.
 Times are local, such as "two hours ago", 14:30, "yesterday 5pm", "28 Dec", 28.12.2026 or "2026-12-28 14:30:05".
 14:30 means the end of that minute, and a date the end of that day. A time with a zone, such as "14:00 UTC", is exact.
 
-restore destroys nothing: a replaced file becomes a version, and restore prints how to undo the change. If it skips a
-path or warns about one, it names the path and exits with code 6.`,
+The command destroys nothing: a replaced file becomes a version, and the output says how to undo the change. If it
+skips a path or warns about one, it names the path and exits with code 6.`,
 		Annotations: cli.Topics(restoreTopics),
 		Example: "  dfsctl restore ~/dfs/photos\n  dfsctl restore ~/dfs/thesis --at \"10 minutes ago\"\n" +
 			"  dfsctl restore letter.odt --id 2k1.0 --to old-letter.odt",
@@ -395,14 +395,14 @@ var restoreTopics = []cli.Topic{{
 had another name at the chosen time.
 
 A restored file keeps its owner and permissions, but never becomes readable to anyone who could not read the old
-version. restore skips a file if:
+version. The command skips a file if:
   no mode can ensure that, as in a shared folder
   it is, or may be, open for writing
   it has no version from the chosen time
   its owner or hard links would change
   it belongs to a repository or database in a directory that still exists
 
-restore does not undo moves, although --to also copies files that have since been moved away. It warns if:
+A restore does not undo moves, although --to also copies files that have since been moved away. It warns if:
   a file or directory was moved, for example to your desktop's trash
   a file was removed, and another file now has its name
   a file comes from an earlier snapshot, and may have changed before the chosen time

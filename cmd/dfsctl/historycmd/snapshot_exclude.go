@@ -22,7 +22,7 @@ whose files are constantly replaced, such as a camera's.
 Those snapshots hold none of DIR's data, and restoring from them leaves DIR alone. The setting follows DIR through
 renames, and does not apply to a new directory of the same name.
 
-Existing snapshots, manual snapshots, backups and off-site copies still include everything, as do schedules on DIR or
+Existing snapshots, manual snapshots, backups and off-site peers still include everything, as do schedules on DIR or
 below it. A file with a hard link outside DIR is kept under that name. The trash has its own setting.`,
 		Example: "  dfsctl snapshot exclude ~/dfs/camera",
 		Args:    cobra.ExactArgs(1),

@@ -61,7 +61,7 @@ one with a quota, keeps its files in PATH/before-restore-XXXX. If there is not e
 unchanged files stay in place. Directories keep their quotas, schedules and trash settings, and those excluded from
 the snapshot are left alone.
 
-restore copies with your permissions. If you may not read some files, it restores the others and exits with code 4.
+The command copies with your permissions. If you may not read some files, it restores the others and exits with code 4.
 --skip-damaged treats files with lost data the same way.` + addsNoReadersHelp + snapshotTimesHelp,
 		Example: "  dfsctl snapshot restore ~/dfs/thesis/main.tex before-review\n" +
 			"  dfsctl snapshot restore ~/dfs/thesis before-review --to ~/dfs/old-thesis",

@@ -228,10 +228,10 @@ func (x *commands) trashRestoreCmd() *cobra.Command {
 		Long: `Restore what was last removed at PATH, with owners, modes and attributes. A directory comes back as
 it was just before its removal.
 
-If PATH is a directory that still exists, restore undoes the last removal below it. Entries that were removed earlier,
-such as old journals and lock files, are counted but stay in the trash.
+If PATH is a directory that still exists, the command undoes the last removal below it. Entries that were removed
+earlier, such as old journals and lock files, are counted but stay in the trash.
 
-restore never overwrites. It exits with code 7 if PATH, or every name to restore below it, is taken. If part of the
+The command never overwrites. It exits with code 7 if PATH, or every name to restore below it, is taken. If part of the
 removal is no longer in the trash, it restores the rest and exits with code 6.` +
 			addsNoReadersHelp,
 		Example: "  dfsctl trash restore ~/dfs/photos\n  dfsctl trash restore report.txt --to report-old.txt",
@@ -359,7 +359,7 @@ func (x *commands) trashEmptyCmd() *cobra.Command {
 		Long: `Permanently delete the trash entries at and below PATH (default: the whole drive). Without --yes,
 only count them.
 
-Users other than root can delete only their own files and those from their own directories. For a file, empty also
+Users other than root can delete only their own files and those from their own directories. For a file, the command also
 deletes its earlier versions, even across renames. Snapshots are not affected.
 
 After a failed save, the old contents of a file of up to 16 MiB are deleted only if PATH is that file. Otherwise empty

@@ -21,7 +21,8 @@ func kvWatchCmd() *cobra.Command {
 		Long: `Print each change to a key that starts with PREFIX: revision, set or delete, key and value. --json
 prints one document per line.
 
-With --from, watch starts at an earlier revision, and exits with code 7 if the history does not reach back that far.`,
+With --from, the command starts at an earlier revision, and exits with code 7 if the history does not reach back that
+far.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 

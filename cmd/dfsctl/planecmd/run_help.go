@@ -22,12 +22,12 @@ change until the task starts.
 A script without a #! line runs with python3, or with bash if its name ends in .sh, .bash, .slurm or .sbatch. A .star
 file, or any script with --runtime starlark, runs as Starlark.
 
-run obeys the #SBATCH lines of a Slurm script unless flags override them, and refuses lines that it cannot obey, such
+dfs obeys the #SBATCH lines of a Slurm script unless flags override them, and refuses lines that it cannot obey, such
 as requests for GPUs or several nodes. The script gets Slurm's variables and an srun for single-task steps, as does a
 .slurm or .sbatch file without such lines.
 
 If your current directory is on the drive, the task runs there. Otherwise it runs at its first --input, in $DFS_OUT,
-or in a temporary directory. Without --data, run submits to the peer whose mount contains the current directory,
+or in a temporary directory. Without --data, it is submitted to the peer whose mount contains the current directory,
 --input, --out or the program, checked in that order.
 
 Files left in the temporary working directory or the task's private home are lost, so the task fails even if the
@@ -39,7 +39,7 @@ task only gets a note.`,
 	Text: `These exit codes come from dfs rather than the program:
     1  the program left files that are lost, or the peer cannot start the sandbox or interpreter
   124  the task exceeded --timeout
-  125  run itself failed, the task missed its standard input, or its output is incomplete or mixed
+  125  dfsctl itself failed, the task missed its standard input, or its output is incomplete or mixed
   126  the program cannot be started
   127  the peer has no such program
   130  the task was cancelled, or a task named by --after or --after-batch failed
@@ -51,11 +51,11 @@ If a task's peer goes offline, the task restarts, and finds the files of its fir
 should therefore overwrite its output, as ffmpeg -y does, and write into a new directory.
 
 After a restart, a pipe or file still receives the standard output of a single attempt. If the new attempt prints
-different output, that output follows in full and run exits with code 125. With --retries, output for a pipe or file
+different output, that output follows in full and dfsctl exits with code 125. With --retries, output for a pipe or file
 is buffered in $TMPDIR until the task ends, and only the last attempt's is delivered.
 
-Without -i, the task's standard input is empty. If the task reads it while run has unread input, run exits with code
-125. Add </dev/null if that input is not meant for the task.`,
+Without -i, the task's standard input is empty. If the task reads it while dfsctl has unread input, dfsctl exits with
+code 125. Add </dev/null if that input is not meant for the task.`,
 }, {
 	Name:  "run-each",
 	Title: "input lists and placeholders",

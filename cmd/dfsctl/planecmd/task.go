@@ -200,8 +200,8 @@ func taskWaitCmd() *cobra.Command {
 		Short: "wait for a task, and exit with its exit code",
 		Long: `Wait for a task to finish, and exit with its exit code.
 
-wait prints the task's error and any notes from dfs, for example about lost files. With --batch, it lists the inputs
-that failed or have a note.`,
+The command prints the task's error and any notes from dfs, for example about lost files. With --batch, it lists the
+inputs that failed or have a note.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeTask,
 	}

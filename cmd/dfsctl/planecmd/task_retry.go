@@ -21,12 +21,12 @@ func taskRetryCmd() *cobra.Command {
 		Short: "rerun a failed or cancelled task",
 		Long: `Requeue a failed or cancelled task under the same ID.
 
-The task waits for its --after and --after-batch dependencies again. retry refuses if one of them has failed, was
+The task waits for its --after and --after-batch dependencies again. The command refuses if one of them has failed, was
 cancelled or has left the history, so retry earlier tasks first.
 
-retry also revives and lists the same owner's tasks that were cancelled because they depend on this one, provided that
-they used --detach or --key and no standard input. To keep such a task from running, cancel it first. Without flags,
-retrying a pending or revived task changes nothing and exits with code 0.
+The command also revives and lists the same owner's tasks that were cancelled because they depend on this one,
+provided that they used --detach or --key and no standard input. To keep such a task from running, cancel it first.
+Without flags, retrying a pending or revived task changes nothing and exits with code 0.
 
 A retry runs the script as it was submitted, so after editing it, use "dfsctl run" instead.
 

@@ -44,7 +44,7 @@ func addCmd(progress ProgressLineFactory) *cobra.Command {
 		Long: `Keep the local directory LOCAL in two-way sync with the directory DRIVE in the mount, so that you
 can work offline.
 
-add shows its plan, creates either directory if it is missing, and copies the files in both directions without
+The command shows its plan, creates either directory if it is missing, and copies the files in both directions without
 deleting any. It also installs a user service that keeps them in sync. If some files cannot be copied yet, it exits
 with code 6. Run add again to replace the whole --ignore list, or to reinstall the service.
 

@@ -47,24 +47,24 @@ var (
 	tokenQuestion = &question{"token-file", parseToken, "join with the token in this file; - is standard input", true}
 	mountQuestion = &question{"mount", parseMount, "where the drive appears", false}
 	kindQuestion  = &question{"machine", parseKind, "its kind: always-on, sometimes-off, laptop or workstation", false}
-	storeQuestion = &question{"store", parseSwitch, "yes or no: a laptop or workstation stores copies", false}
+	storeQuestion = &question{"store", parseSwitch, "yes or no: a laptop or workstation stores replicas", false}
 	spareQuestion = &question{"spare", parseSwitch, "yes or no: take the vote while the only voter is shut down", false}
 
 	fileManagersQuestion = &question{"file-managers", parseSwitch,
 		"yes or no: file managers show remote changes at once", false}
 	runTasksQuestion = &question{"run-tasks", parseSwitch, "yes or no: this machine runs tasks", false}
-	readableQuestion = &question{"stay-readable", parseSwitch, "yes or no: read old copies while the server is off",
+	readableQuestion = &question{"stay-readable", parseSwitch, "yes or no: allow stale reads while the server is off",
 		false}
 
-	peopleQuestion = &question{"people", parseNames, "the accounts that get a folder, with commas; or none", false}
+	peopleQuestion = &question{"people", parseNames, "comma-separated users who get a directory; or none", false}
 	groupQuestion  = &question{"group", parseGroup, "their group, which gets the shared folder; or none", false}
 	mapQuestion    = &question{"map-accounts", parseSwitch, "yes or no: map UIDs and GIDs to those on the drive",
 		false}
 	samePersonQuestion = &question{"same-person", parseSwitch, "yes or no: two names with one UID are one person",
 		false}
-	ownersQuestion = &question{"change-owners", parseSwitch, "yes or no: give existing folders to their people",
+	ownersQuestion = &question{"change-owners", parseSwitch, "yes or no: chown existing directories to their users",
 		false}
-	shareQuestion = &question{"share-existing", parseSwitch, "yes or no: open an existing folder to the group",
+	shareQuestion = &question{"share-existing", parseSwitch, "yes or no: share an existing directory with the group",
 		false}
 	tasksQuestion = &question{"tasks", parseSwitch, "yes or no: the members of the group may run tasks", false}
 

@@ -26,11 +26,11 @@ func Command(service systemd.Service, findData func(*cobra.Command) (string, err
 	c := &cobra.Command{
 		Use:   "setup",
 		Short: "set up the drive on this machine interactively",
-		Long: `Set up the drive on this machine by answering a few questions. setup shows its plan as commands, and
-runs them once you agree.
+		Long: `Set up the drive on this machine by answering a few questions. Setup shows the commands that it plans,
+and runs them once you agree.
 
 It covers the service, joining, the disk, voting, users and their directories, snapshots, an alert and a backup. Start
-on the machine that is always on. setup needs Linux; without root, it creates a drive for one user.
+on the machine that is always on. The command needs Linux; without root, it creates a drive for one user.
 
 If the server is permanently lost, run setup on a surviving machine and then on the new one. It abandons a machine
 only after you type its name. Other survivors rejoin automatically, or setup offers to rejoin them.
