@@ -39,7 +39,7 @@ task only gets a note.`,
 	Text: `These exit codes come from dfs rather than the program:
     1  the program left files that are lost, or the peer cannot start the sandbox or interpreter
   124  the task exceeded --timeout
-  125  dfsctl itself failed, the task missed its standard input, or its output is incomplete or mixed
+  125  "dfsctl run" failed, the task missed its standard input, or its output is incomplete or mixed
   126  the program cannot be started
   127  the peer has no such program
   130  the task was cancelled, or a task named by --after or --after-batch failed
