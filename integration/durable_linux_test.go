@@ -52,6 +52,29 @@ func TestDurableAwaitsTheAbsentPeer(t *testing.T) {
 	ctlOK(t, p, "wait", "durable", p.Mount, "--timeout", "3m")
 }
 
+func TestDurableAwaitsRaisedReplicaCount(t *testing.T) {
+	harness.Parallel(t)
+	p := harness.Start(t, 3, harness.Options{Args: []string{"--plane", "off"}}).Peer(1)
+	must(t, errors.Join(os.MkdirAll(p.Path("photos/old"), 0o755), os.Mkdir(p.Path("photos/scratch"), 0o755)))
+	ctlOK(t, p, "layout", "set", p.Path("photos/scratch"), "copies=1")
+	for _, name := range []string{"photos/old/one", "photos/scratch/one", "other"} {
+		must(t, writeSynced(p.Path(name), seededBytes(1, 1<<20)))
+	}
+	ctlOK(t, p, "wait", "durable", p.Mount)
+
+	ctlOK(t, p, "layout", "set", p.Path("photos"), "copies=3")
+	for _, path := range []string{"/", "/photos", "/photos/old/one"} {
+		if ok, err := p.Admin.Durable(t.Context(), path); ok || err != nil {
+			t.Errorf("%s with two replicas is durable: %v, %v", path, ok, err)
+		}
+	}
+	ctlOK(t, p, "wait", "durable", p.Path("photos/scratch"))
+	ctlOK(t, p, "wait", "durable", p.Path("other"))
+
+	ctlOK(t, p, "layout", "convert", "--wait", p.Path("photos"))
+	ctlOK(t, p, "wait", "durable", p.Mount)
+}
+
 // The second server rests, and its log is slow. The voter is destroyed as soon as a call has promised safety.
 func TestSyncedNamesSurviveLossOfOnlyVoter(t *testing.T) {
 	harness.Parallel(t)

@@ -47,8 +47,14 @@ func (c Checker) runDurabilityCheck(
 	if dirs, err := v.Moved(meta.MovedDirs, 0, 1); err != nil || len(dirs) > 0 {
 		return false, err // the files in a moved directory do not have its new layout yet
 	}
+	forecast, err := v.LayoutForecast()
+	if err != nil {
+		return false, err
+	}
+
 	d := c.newDurabilityCheck(v)
 	d.pending = pending
+	d.forecast = forecast
 	return judge(d, ctx, top)
 }
 
@@ -82,6 +88,7 @@ type durabilityCheck struct {
 	hints        map[cluster.PeerID]roster.GossipedPeerStatus
 	verified     verifiedCache
 	pending      UnflushedChangeProbes
+	forecast     *meta.LayoutForecast
 	hurriedPeers []cluster.PeerID
 
 	unsyncedFiles  inoListCursor
@@ -245,9 +252,13 @@ func (d *durabilityCheck) extentsDurable(ctx context.Context, i *meta.Inode) (bo
 }
 
 // extentDurable reports whether an extent of a file is durable.
-func (d *durabilityCheck) extentDurable(ctx context.Context, i *meta.Inode, e extent.Extent) (_ bool, err error) {
+func (d *durabilityCheck) extentDurable(ctx context.Context, i *meta.Inode, e extent.Extent) (bool, error) {
+	layout, err := d.forecast.Of(i) // a directory's higher replica count reaches its files only later
+	if err != nil {
+		return false, err
+	}
 	if e.Inline != "" {
-		return d.inlineSafe(ctx, i.Layout), nil
+		return d.inlineSafe(ctx, layout), nil
 	}
 
 	hasCopy := make([]bool, 0, 8)
@@ -265,7 +276,7 @@ func (d *durabilityCheck) extentDurable(ctx context.Context, i *meta.Inode, e ex
 	}
 
 	// Many extents share one placement, so a verdict of safe is remembered.
-	if !d.safePlacements[safetyVerdictCacheKey{i.Layout, e.Location.Data, e.Location.Parity, string(peers)}] {
+	if !d.safePlacements[safetyVerdictCacheKey{layout, e.Location.Data, e.Location.Parity, string(peers)}] {
 		answers := func(k int) bool {
 			p := d.members.Find(e.Location.Peers[k])
 			return p != nil && p.Seen != cluster.Dead
@@ -273,14 +284,14 @@ func (d *durabilityCheck) extentDurable(ctx context.Context, i *meta.Inode, e ex
 		if tooFewPeersAnswer(e, answers) {
 			return false, nil
 		}
-		switch why := whyUnsafe(d.redundancy, i.Layout, e, func(k int) bool { return hasCopy[k] }); {
+		switch why := whyUnsafe(d.redundancy, layout, e, func(k int) bool { return hasCopy[k] }); {
 		case why == notFarYet && i.InTrash():
 			return d.view.StaysNear(i.Ino, e.End())
 		case why != "":
 			return false, nil
 		}
 		if len(d.safePlacements) < placementsMax {
-			d.safePlacements[safetyVerdictCacheKey{i.Layout, e.Location.Data, e.Location.Parity, string(peers)}] = true
+			d.safePlacements[safetyVerdictCacheKey{layout, e.Location.Data, e.Location.Parity, string(peers)}] = true
 		}
 	}
 
