@@ -226,7 +226,7 @@ func (fx *partitionCluster) checkRelayedRead(cut partialCut) {
 func (fx *partitionCluster) writeSingleCopy(i int) (name string, data []byte) {
 	fx.t.Helper()
 	name = fmt.Sprintf("alone/%d-%d", i, len(fx.files))
-	data = seededBytes(uint64(len(fx.files)), 20_000)
+	data = seededBytes(uint64(len(fx.files)), 100_000) // too large to travel in the log
 	if _, err := fx.writeFile(i, name, data); err != nil {
 		fx.t.Errorf("write on mount %d: %v", i, err)
 	}
