@@ -55,6 +55,9 @@ func Reload(ctx context.Context, out io.Writer, data string, tasks TaskPolicy) e
 
 	resume, err := tasks.Apply(ctx, data, peerconf.SettingsChange{})
 	if err != nil {
+		if refusal := floorRefusal(ctx, data); errors.Is(refusal, fault.Invalid) {
+			return refusal // ending the tasks would not help
+		}
 		return err
 	}
 
@@ -72,12 +75,20 @@ func Reload(ctx context.Context, out io.Writer, data string, tasks TaskPolicy) e
 	return AwaitReload(ctx, out, data, req)
 }
 
+// floorRefusal returns the refusal of a reload if CheckFloor fails, and otherwise nil.
+func floorRefusal(ctx context.Context, data string) error {
+	err := CheckFloor(ctx, data)
+	if err == nil {
+		return nil
+	}
+	return cli.Hint(fault.New("reload", fault.KindOf(err), "%s%s", Cause(err), RunsOnSuffix), "%s", fault.NextStep(err))
+}
+
 // cannotReloadError returns the refusal for a peer that has no reload. It asks for a restart only if the peer would
 // serve afterwards.
 func cannotReloadError(ctx context.Context, data, why string) error {
-	if err := CheckFloor(ctx, data); err != nil {
-		return cli.Hint(fault.New("reload", fault.KindOf(err), "%s%s", Cause(err), RunsOnSuffix), "%s",
-			fault.NextStep(err))
+	if err := floorRefusal(ctx, data); err != nil {
+		return err
 	}
 	return NeedsRestartError(data, why)
 }
