@@ -40,7 +40,14 @@ func (f *File) NextMerge() (m PageMerge, ok bool) {
 	if len(f.mapped.outdated) > 0 {
 		f.forgetCommittedPages()
 	}
-	if len(f.mapped.outdated) == 0 || f.hasConflict() { // a conflict copy gets whole pages
+	if len(f.mapped.outdated) == 0 {
+		return m, false
+	}
+
+	// A conflict copy gets whole pages. The conflict must then cover them too, because it could otherwise end with an
+	// unknown commit that turns out to have succeeded.
+	if f.hasConflict() {
+		f.MarkOvertaken()
 		clear(f.mapped.outdated)
 		return m, false
 	}

@@ -98,6 +98,14 @@ func historyCount(opts Options) int {
 	return testenv.ByTier(2, 25, 5000)
 }
 
+// In this history a stale page arrives while an overtaken commit has an unknown outcome, and that commit then succeeds.
+func TestUnmergedPageIsNotCommittedAfterConflictEnds(t *testing.T) {
+	r := runSeeded(t, Options{Seed: 549163192163, Shared: true, Mapped: true, Faults: true, Steps: 2000})
+	if r.Fault != "" || r.Conflicts == 0 {
+		t.Errorf("fault %q and %d conflict copies, want the page in a copy", r.Fault, r.Conflicts)
+	}
+}
+
 // TestSim simulates histories and expects that no promise is broken.
 func TestSim(t *testing.T) {
 	for _, kind := range historyKinds {
