@@ -52,27 +52,50 @@ func TestDurableAwaitsTheAbsentPeer(t *testing.T) {
 	ctlOK(t, p, "wait", "durable", p.Mount, "--timeout", "3m")
 }
 
-func TestDurableAwaitsRaisedReplicaCount(t *testing.T) {
+func TestDurableAwaitsSaferStripedLayout(t *testing.T) {
 	harness.Parallel(t)
 	p := harness.Start(t, 3, harness.Options{Args: []string{"--plane", "off"}}).Peer(1)
-	must(t, errors.Join(os.MkdirAll(p.Path("photos/old"), 0o755), os.Mkdir(p.Path("photos/scratch"), 0o755)))
-	ctlOK(t, p, "layout", "set", p.Path("photos/scratch"), "copies=1")
-	for _, name := range []string{"photos/old/one", "photos/scratch/one", "other"} {
+	must(t, os.Mkdir(p.Path("photos"), 0o755))
+	ctlOK(t, p, "layout", "set", p.Path("photos"), "copies=1")
+	must(t, os.Mkdir(p.Path("photos/old"), 0o755))
+	for _, name := range []string{"photos/old/one", "other"} {
 		must(t, writeSynced(p.Path(name), seededBytes(1, 1<<20)))
 	}
 	ctlOK(t, p, "wait", "durable", p.Mount)
 
-	ctlOK(t, p, "layout", "set", p.Path("photos"), "copies=3")
+	ctlOK(t, p, "layout", "set", p.Path("photos"), "ec=2+1")
 	for _, path := range []string{"/", "/photos", "/photos/old/one"} {
 		if ok, err := p.Admin.Durable(t.Context(), path); ok || err != nil {
-			t.Errorf("%s with two replicas is durable: %v, %v", path, ok, err)
+			t.Errorf("%s with one replica is durable: %v, %v", path, ok, err)
 		}
 	}
-	ctlOK(t, p, "wait", "durable", p.Path("photos/scratch"))
 	ctlOK(t, p, "wait", "durable", p.Path("other"))
 
 	ctlOK(t, p, "layout", "convert", "--wait", p.Path("photos"))
 	ctlOK(t, p, "wait", "durable", p.Mount)
+}
+
+func TestHealthyAwaitsRaisedReplicaCount(t *testing.T) {
+	harness.Parallel(t)
+	p := harness.Start(t, 3, harness.Options{Args: []string{"--plane", "off"}}).Peer(1)
+	must(t, errors.Join(os.MkdirAll(p.Path("photos/old"), 0o755), os.Mkdir(p.Path("photos/scratch"), 0o755)))
+	ctlOK(t, p, "layout", "set", p.Path("photos/scratch"), "copies=1")
+	replicas := map[string]int{"/photos/old/one": 3, "/photos/scratch/one": 1, "/other": 2}
+	for path := range replicas {
+		must(t, writeSynced(p.Path(path), seededBytes(1, 1<<20)))
+	}
+	ctlOK(t, p, "wait", "healthy")
+
+	ctlOK(t, p, "layout", "set", p.Path("photos"), "copies=3")
+	ctlOK(t, p, "wait", "healthy")
+
+	for path, want := range replicas {
+		where, err := p.Admin.Where(t.Context(), path)
+		must(t, err)
+		if got := len(where.Extents[0].Replicas); got != want {
+			t.Errorf("the cluster is healthy, and %s has %d replicas, want %d", path, got, want)
+		}
+	}
 }
 
 // The second server rests, and its log is slow. The voter is destroyed as soon as a call has promised safety.

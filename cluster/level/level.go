@@ -234,6 +234,7 @@ const (
 	//   - Permits outlast a reload of the daemon: plane.RenewFor.
 	//   - A tree can have write-back caching: meta.SetWriteBack and message.RecallRequest.Tree. A late commit does not
 	//     yield to writes from before its mount acquired the file.
+	//   - A higher replica count reaches existing files at once: meta.RaisedDirs.
 	Cooperation uint32 = 27
 
 	Floor  = SafeDefaults // the level of the last release, and the lowest at which this program serves

@@ -31,8 +31,8 @@ func (x *app) waitCmd() *cobra.Command {
                 earlier still count
 
 Run "wait durable" on the machine that wrote the data. It cannot see an offline machine's unsent changes, and may miss
-data in files that are open on another machine. After you raise a directory's replica count, run
-"dfsctl layout convert" first, or existing files get their new replicas only after an hour.`,
+data in files that are open on another machine. After you give a directory an erasure-coded layout, run
+"dfsctl layout convert" first, or the wait may last an hour.`,
 		Example: `  dfsctl wait durable ~/dfs/photos --timeout 10m`,
 		Args:    cobra.RangeArgs(1, 2),
 	}

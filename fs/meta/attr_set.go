@@ -153,6 +153,11 @@ func (a *opApplier) applyAttrs(n *loadedInode, op SetAttr) error {
 			return err
 		}
 	}
+	if op.Mask&SetLayout != 0 {
+		if err := a.listIfRaised(n, oldRedundancy, nil); err != nil {
+			return err
+		}
+	}
 	if n.Type == Dir && op.Mask&SetLayout != 0 {
 		if err := a.protectChosenLayout(n); err != nil {
 			return err

@@ -12,9 +12,10 @@ import (
 
 // Since level.Safety, a file or directory that gets a name in a safer directory takes that directory's redundancy (see
 // placement.Layout.MovedTo). The op that gives the name changes only the inode, and lists it in a MoveStage.
-// PropagateLayout ops do the rest in bounded steps.
+// PropagateLayout ops do the rest in bounded steps. Since level.Cooperation, an inode whose replica count is raised in
+// place is listed too.
 
-// MoveStage names one of the stored lists of inodes that have work left after a move.
+// MoveStage names one of the stored lists of inodes that have work left after getting a safer layout.
 type MoveStage byte
 
 const (
@@ -23,6 +24,7 @@ const (
 	// MovedStripes lists files in stripes with too little parity. Convert them before their PropagateLayout, which
 	// takes them off the list.
 	MovedStripes
+	RaisedDirs // directories that have not moved, and whose entries have yet to take a higher replica count
 )
 
 func movedPrefix(stage MoveStage) []byte     { return append(keyPrefix('r'), byte(stage)) }
@@ -109,14 +111,33 @@ func (a *opApplier) adoptLayout(n *loadedInode, next placement.Layout, budget *i
 	n.Layout = next
 	n.dirty = true
 	a.change.NewLayout = true
-	switch {
-	case n.Type == Dir && n.Size == 0, n.Type == File && (n.Blocks == 0 || n.isAllInline()):
-		return nil
-	case n.Type == Dir:
+	if n.Type == Dir && n.Size > 0 {
 		if err := a.scheduleRelayout(n.Ino, old.Redundancy()); err != nil {
 			return err
 		}
-		return a.tx.Set(movedKey(MovedDirs, n.Ino), nil)
+	}
+	return a.listInStage(n, MovedDirs, budget)
+}
+
+// listIfRaised lists n in a stage if its layout asks for more replicas than the earlier one, old. A striped layout is
+// left to the conversion, because a further replica of all its data might not fit.
+func (a *opApplier) listIfRaised(n *loadedInode, old placement.Redundancy, budget *int) error {
+	if n.Layout.IsStriped() || n.Layout.ToleratedFailures() <= n.Layout.As(old).ToleratedFailures() {
+		return nil
+	}
+	if formatLevel, err := state.NewView(a.tx).Level(); err != nil || formatLevel < level.Cooperation {
+		return err
+	}
+	return a.listInStage(n, RaisedDirs, budget)
+}
+
+// listInStage lists a directory in dirStage, or a file in MovedFiles, unless it is empty. See adoptLayout for budget.
+func (a *opApplier) listInStage(n *loadedInode, dirStage MoveStage, budget *int) error {
+	switch {
+	case n.Type == Dir && n.Size > 0:
+		return a.tx.Set(movedKey(dirStage, n.Ino), nil)
+	case n.Type != File || n.Blocks == 0 || n.isAllInline():
+		return nil
 	case budget != nil && *budget > 0:
 		_, err := a.raiseRedundancyGoals(n, 0, budget)
 		return err
@@ -208,7 +229,7 @@ func (a *opApplier) endRelayout(dir Ino) (Result, error) {
 
 	more := len(keys) == DropMax
 	if !more {
-		keys = append(keys, relayoutKey(dir), movedKey(MovedDirs, dir))
+		keys = append(keys, relayoutKey(dir), movedKey(MovedDirs, dir), movedKey(RaisedDirs, dir))
 	}
 	for _, k := range keys {
 		if err == nil {

@@ -34,7 +34,7 @@ func (d *driveFixture) propagateMovedLayouts() {
 	d.t.Helper()
 	for again := true; again; {
 		again = false
-		for _, stage := range []MoveStage{MovedDirs, MovedFiles} {
+		for _, stage := range []MoveStage{MovedDirs, RaisedDirs, MovedFiles} {
 			v := d.view()
 			list, err := v.Moved(stage, 0, 1)
 			v.Close()
@@ -187,4 +187,60 @@ func TestLayoutMovedTo(t *testing.T) {
 			t.Errorf("%+v: %v", tc, got)
 		}
 	}
+}
+
+// From the op that raises a replica count, the summary shows missing replicas, or says that it is incomplete.
+func TestRaisedReplicaCountShowsInSafetyAtOnce(t *testing.T) {
+	for _, target := range []string{"directory", "file"} {
+		d, dirs := newDriveWithCopyDirs(t, level.Cooperation)
+		file := d.createFileIn(d.createDir(dirs[1], "sub"), "f")
+		d.fillWithExtents(file, DropMax+100)
+
+		d.setLayout(map[string]Ino{"directory": dirs[1], "file": file}[target], placement.Layout{Copies: 2})
+		if !d.hasPendingMoves() {
+			t.Errorf("%s: the summary claims to be complete", target)
+		}
+
+		d.propagateMovedLayouts()
+		if got := d.belowTarget().Extents; got != DropMax+100 {
+			t.Errorf("%s: %d extents wait for repair, want %d", target, got, DropMax+100)
+		}
+		if d.hasPendingMoves() {
+			t.Errorf("%s: the summary is still incomplete", target)
+		}
+	}
+}
+
+func TestOtherLayoutChangesAreLeftToTheConversion(t *testing.T) {
+	for _, c := range []struct {
+		name        string
+		formatLevel uint32
+		layout      placement.Layout
+	}{
+		{"fewer replicas", level.Cooperation, placement.Layout{Copies: 1}},
+		{"stripes", level.Cooperation, placement.Layout{Data: 4, Parity: 2}},
+		{"an older format level", level.Cooperation - 1, placement.Layout{Copies: 3}},
+	} {
+		d, dirs := newDriveWithCopyDirs(t, c.formatLevel)
+		d.fillWithExtents(d.createFileIn(dirs[2], "f"), 1)
+
+		d.setLayout(dirs[2], c.layout)
+		listed := d.hasPendingMoves()
+		d.propagateLayouts()
+
+		if listed || d.hasPendingMoves() {
+			t.Errorf("%s: an inode is listed in a stage", c.name)
+		}
+	}
+}
+
+func (d *driveFixture) hasPendingMoves() bool {
+	d.t.Helper()
+	v := d.view()
+	defer v.Close()
+	pending, err := v.HasPendingMoves()
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	return pending
 }

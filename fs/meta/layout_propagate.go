@@ -160,9 +160,11 @@ func (a *opApplier) followDirLayout(
 	n.Layout = n.Layout.As(dirRedundancy)
 	n.dirty = true
 	if n.Type == Dir {
-		return a.scheduleRelayout(n.Ino, current)
+		if err := a.scheduleRelayout(n.Ino, current); err != nil {
+			return err
+		}
 	}
-	return nil
+	return a.listIfRaised(n, current, budget)
 }
 
 // protectChosenLayout makes sure that the directory n keeps the layout that it was just given. Without its arrival key,

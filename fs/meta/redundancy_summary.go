@@ -29,7 +29,7 @@ type SafetySummary struct {
 	// Spares lists how many further copies or shards the data in Repairable can lose: each number once, the lowest
 	// first. Lost extents are left out.
 	Spares []int
-	Moving bool // some moved files need more copies than the amounts show yet; see MoveStage
+	Moving bool // some files need more copies than the amounts show yet; see MoveStage
 	// Leftover says that some data has more replicas than it wants, or has some on peers that do not count.
 	Leftover bool
 

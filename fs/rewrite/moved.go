@@ -17,10 +17,10 @@ const (
 	movedOpsMax = 16  // concurrent proposals
 )
 
-// RelayoutMoved propagates the layouts of moved directories to their entries, and those of moved files to their
-// extents. Repair then creates the missing replicas.
+// RelayoutMoved propagates the layouts of the directories that were moved or got a higher replica count to their
+// entries, and those of such files to their extents. Repair then creates the missing replicas.
 func (rw *Rewriter) RelayoutMoved(ctx context.Context) error {
-	for _, stage := range []meta.MoveStage{meta.MovedDirs, meta.MovedFiles} {
+	for _, stage := range []meta.MoveStage{meta.MovedDirs, meta.RaisedDirs, meta.MovedFiles} {
 		for {
 			list, err := rw.listMoved(stage, 0)
 			if err == nil {

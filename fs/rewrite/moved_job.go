@@ -7,7 +7,7 @@ import (
 	"dfs/cluster/job"
 )
 
-// movedFilesJob applies the replica count of their new directories to moved files.
+// movedFilesJob applies a higher replica count to files that were moved, or whose layout was changed.
 func (j *Jobs) movedFilesJob() job.Job {
 	return movedJob("moved files", job.ShortInterval, j.rewriter.RelayoutMoved)
 }
@@ -32,6 +32,6 @@ func movedJob(name string, interval time.Duration, follow func(context.Context) 
 		Pause:    interval,
 		PauseMax: time.Minute,
 		Step:     step,
-		Failure:  "moved files are not stored as their new directories ask yet",
+		Failure:  "some files do not have their new layouts yet",
 	}
 }

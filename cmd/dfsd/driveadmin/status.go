@@ -245,7 +245,7 @@ func (r *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, error
 		status.Cluster.Reason = unreadyPeer + " is starting or stopping"
 	case safety.Moving:
 		status.Cluster.Health = admin.Degraded
-		status.Cluster.Reason = "moved files are getting the layouts of their directories"
+		status.Cluster.Reason = "some files are getting a safer layout"
 	}
 
 	if why := r.Members.ExplainRefusal(); why != "" {
