@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -41,6 +42,8 @@ type simulatedMount struct {
 	log     *simulatedLog
 	driver  *coherence.Driver
 	manager *delegate.Manager
+
+	wasPromoted atomic.Bool // see delegate.Options.Promoted
 
 	// Guarded by cluster.mu.
 	inWaitSet bool // the leader waits for it
@@ -233,6 +236,7 @@ func newSimulatedCluster(t *testing.T, seed uint64, mounts int) *simulatedCluste
 			InUse:          func(ino meta.Ino) bool { return mount.fs.InUse(ino) },
 			FlushClosed:    func() { mount.fs.FlushClosed() },
 			FlushWriteBack: func(ctx context.Context) error { return mount.fs.FlushWriteBack(ctx) },
+			Promoted:       func() { mount.wasPromoted.Store(true) },
 		})
 
 		opts := fsOptions(mount.manager, l.Session(), j)

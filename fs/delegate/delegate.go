@@ -145,6 +145,8 @@ type Options struct {
 	BeforeGiveUp func(meta.Ino)
 	// IsTaskFile reports whether only tasks have created and written a file. nil means never.
 	IsTaskFile func(meta.Ino) bool
+	// Promoted is called when an inode gets write-back caching by a rule. It must not block, and may be nil.
+	Promoted func()
 	// DelegatedMax limits the number of delegated inodes. Near the limit, the least recently used delegations end.
 	// Inodes that are created beyond the limit are not delegated. Default 131,072.
 	DelegatedMax int

@@ -80,6 +80,9 @@ func (m *Manager) promote(candidates []acquireCandidate) {
 		held.inOldDir = false
 		held.byRule = true
 		held.rulesSeen = m.ruleChanges
+		if m.opts.Promoted != nil {
+			m.opts.Promoted()
+		}
 	}
 }
 

@@ -608,3 +608,18 @@ func TestTakingTurnsAcquiresRarely(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyWriteBackByRuleIsReportedAsPromotion(t *testing.T) {
+	runWithWriteBack(t, func(t *testing.T, w *writeBackFixture) {
+		w.touchFiles("plain")
+		mkdir(t, w.tree, "plain/new")
+		if w.mount.wasPromoted.Load() {
+			t.Error("a promotion is reported outside of the tree")
+		}
+
+		w.acquire("tree")
+		if !w.mount.wasPromoted.Load() {
+			t.Error("no promotion is reported in the tree")
+		}
+	})
+}

@@ -2,8 +2,10 @@ package drive
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
+	"dfs/fs/ledger"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -29,8 +31,39 @@ func (d *Mount) HasRecovered() bool {
 	return d.FS == nil || (d.Driver.Serves() && !d.MarkedBriefly() && d.FS.Locks().Confirmed())
 }
 
+// writeBackHistory is what LogWriteBack must know of the mount's past. Tasks outlast a reload, so the ledger has a copy.
+type writeBackHistory struct {
+	wasUsed      atomic.Bool  // a rule has given an inode write-back caching; the rule may be gone by now
+	lastLateLoss atomic.Int64 // by clock.Boot; 0: never
+	record       *ledger.Record
+}
+
+// flagWasUsed is writeBackHistory.wasUsed in the ledger.
+const flagWasUsed ledger.RecordFlags = 1
+
+// open continues the history of the last daemon, or begins one.
+func (h *writeBackHistory) open(l *ledger.Ledger) {
+	for record, e := range l.All(ledger.WriteBack) {
+		h.record = record
+		h.wasUsed.Store(e.Has(flagWasUsed))
+		h.lastLateLoss.Store(int64(e.Count))
+		return
+	}
+	h.record = l.Add(ledger.RecordContent{Kind: ledger.WriteBack})
+}
+
+// noteUse implements delegate.Options.Promoted.
+func (h *writeBackHistory) noteUse() {
+	h.wasUsed.Store(true)
+	h.record.SetFlags(flagWasUsed, true)
+}
+
 // noteLateLoss records that a change which a program saw succeed has come too late for the log.
-func (d *Mount) noteLateLoss() { d.lastLateLoss.Store(int64(clock.Boot())) }
+func (h *writeBackHistory) noteLateLoss() {
+	now := clock.Boot()
+	h.lastLateLoss.Store(int64(now))
+	h.record.SetCount(uint64(now))
+}
 
 // LogWriteBack implements link.MountWatcher.
 func (d *Mount) LogWriteBack(ctx context.Context, age time.Duration) error {
@@ -46,7 +79,7 @@ func (d *Mount) LogWriteBack(ctx context.Context, age time.Duration) error {
 	hasRules, err := v.HasWriteBackRules()
 	v.Close()
 	switch {
-	case err == nil && !hasRules:
+	case err == nil && !hasRules && !d.writeBack.wasUsed.Load():
 		return nil
 	case !d.Started.Load() && !d.Ending.Load(): // the journal of the last daemon may have the changes
 		return errNotServing
@@ -54,7 +87,7 @@ func (d *Mount) LogWriteBack(ctx context.Context, age time.Duration) error {
 		err = d.FS.LogForTasks(ctx)
 	}
 
-	if lostAt := time.Duration(d.lastLateLoss.Load()); lostAt != 0 && lostAt >= began {
+	if lostAt := time.Duration(d.writeBack.lastLateLoss.Load()); lostAt != 0 && lostAt >= began {
 		return fault.New("write-back", fault.Conflict, "changes that were made while this machine was disconnected "+
 			"conflict with those of another machine; dfsctl events shows the files")
 	}

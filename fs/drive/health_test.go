@@ -10,6 +10,7 @@ import (
 	"dfs/cluster/events"
 	"dfs/cluster/statelog"
 	"dfs/fs/fstest"
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/net/clock/clocktest"
@@ -97,4 +98,25 @@ func TestLogWriteBackFailsTasksThatRanDuringARefusal(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRefusalOutlastsReloadAndRemovalOfTheRule(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		memory := make([]byte, ledger.SizeFor(16))
+		first := newServingMount(t, true)
+		first.writeBack.open(ledger.New(memory, ledger.MountTerms{}))
+		first.writeBack.noteUse()
+		first.reportRefusedChanges([]string{"/out/result"})
+		time.Sleep(time.Minute)
+
+		next := newServingMount(t, false)
+		next.writeBack.open(ledger.Open(memory))
+
+		if err := next.LogWriteBack(t.Context(), time.Hour); !errors.Is(err, fault.Conflict) {
+			t.Errorf("a task that began earlier gets %v, want %v", err, fault.Conflict)
+		}
+		if err := next.LogWriteBack(t.Context(), time.Second); err != nil {
+			t.Errorf("a task that began later gets %v", err)
+		}
+	})
 }

@@ -61,7 +61,7 @@ type Mount struct {
 	atRiskMarkers atRiskFileMarkers
 
 	reconnectDeadline atomic.Int64 // see wasRecentlyOffline
-	lastLateLoss      atomic.Int64 // by clock.Boot; see noteLateLoss
+	writeBack         writeBackHistory
 
 	HandedOver      atomic.Bool // the next daemon continues the mount, so this one leaves it and the session alone
 	awaitsSuccessor atomic.Bool // the mount has ended, and the next daemon makes a new one

@@ -75,6 +75,7 @@ func OpenMount(deps MountDeps, files vfs.Options) (_ *Mount, err error) {
 	if err := d.acceptLedger(); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
+	d.writeBack.open(deps.Early.ledger())
 	if deps.Early.ledger().Inherited() {
 		if err := d.checkInheritedJournal(); err != nil {
 			return nil, errors.Join(err, d.Close())
@@ -151,7 +152,7 @@ func (d *Mount) newDelegations() *delegate.Manager {
 		LockedIn: func(dir meta.Ino) bool { return d.FS.Locks().LockedIn(dir) },
 		InUse:    func(ino meta.Ino) bool { return d.FS.InUse(ino) },
 		Refused: func(ino meta.Ino, err error) {
-			d.noteLateLoss()
+			d.writeBack.noteLateLoss()
 			d.FS.NoteRefused(ino, err)
 		},
 		Overtaken: func(ctx context.Context, file meta.LastKnownFileAttrs, cs []meta.Commit, wait bool, done func()) {
@@ -161,6 +162,7 @@ func (d *Mount) newDelegations() *delegate.Manager {
 		FlushClosed:    func() { d.FS.FlushClosed() },
 		FlushWriteBack: func(ctx context.Context) error { return d.FS.FlushWriteBack(ctx) },
 		IsTaskFile:     func(ino meta.Ino) bool { return d.FS.IsTaskFile(ino) },
+		Promoted:       d.writeBack.noteUse,
 	})
 }
 
