@@ -138,7 +138,7 @@ func TestRecoveryIsRefusedWhenOnlyLearnerIsLost(t *testing.T) {
 		t.Fatalf("%d %+v", code, recovery)
 	}
 	out, code := survivor.Ctl("cluster", "recover", "--yes")
-	if code != 4 || !strings.Contains(out, "nothing is to be recovered") || !strings.Contains(out,
+	if code != 4 || !strings.Contains(out, "nothing to recover") || !strings.Contains(out,
 		"dfsctl peer remove peer-2") {
 		t.Errorf("%d %s", code, out)
 	}

@@ -227,6 +227,11 @@ type surveyedMember struct {
 
 // whyNotRecover returns why the cluster must not be recovered from self, and what to do instead; "" if it may be.
 func whyNotRecover(self surveyedMember, others []surveyedMember) (reason, advice string) {
+	majority := answeringMajority(append([]surveyedMember{self}, others...))
+	if self.leader != "" && majority == nil { // a leader steps down only after an election timeout
+		return self.leader + " is still the leader, although no majority of the voters answers",
+			"try again in a few seconds"
+	}
 	if self.leader != "" {
 		advice = "dfsctl status"
 		for _, o := range others {
@@ -234,16 +239,12 @@ func whyNotRecover(self surveyedMember, others []surveyedMember) (reason, advice
 				advice = fmt.Sprintf("bring %s back; or, if it is lost for good: dfsctl peer remove %s", o.name, o.name)
 			}
 		}
-		return "nothing is to be recovered: a majority of the voters is there, and " + self.leader + " leads", advice
+		return "nothing to recover: a majority of the voters answers, and " + self.leader + " is the leader", advice
 	}
 	if self.stateMissing {
 		return "no state here: the others have not sent it yet", "dfsctl cluster recover, on another peer that is left"
 	}
 
-	voters := 0
-	present := 0
-	var names []string
-	best := newestSurvivor(self, others)
 	for _, candidate := range append([]surveyedMember{self}, others...) {
 		switch {
 		case candidate.responded && candidate.leader != "":
@@ -253,23 +254,34 @@ func whyNotRecover(self surveyedMember, others []surveyedMember) (reason, advice
 			return fmt.Sprintf("%s answers, and its dfs is too old to say whether it has a leader", candidate.name),
 				"update dfs there; or end it, then try again"
 		}
-		if candidate.voter {
-			voters++
-			if candidate.responded && !candidate.logLost && !candidate.heldBack {
-				present++
-				names = append(names, candidate.name)
-			}
-		}
 	}
 
-	switch {
-	case voters > 0 && present > voters/2:
-		return "a majority of the voters answers (" + strings.Join(names, ", ") + "), and will agree on a leader",
+	switch best := newestSurvivor(self, others); {
+	case majority != nil:
+		return "a majority of the voters answers (" + strings.Join(majority, ", ") + "), and will agree on a leader",
 			"dfsctl wait ready"
 	case best.id != self.id:
 		return best.name + " has newer changes", adviceRecoverOn(best)
 	}
 	return "", ""
+}
+
+// answeringMajority returns the names of the voters that answer and can vote, or nil if they are no majority.
+func answeringMajority(members []surveyedMember) (names []string) {
+	voters := 0
+	for _, m := range members {
+		if !m.voter {
+			continue
+		}
+		voters++
+		if m.responded && !m.logLost && !m.heldBack {
+			names = append(names, m.name)
+		}
+	}
+	if len(names) <= voters/2 {
+		return nil
+	}
+	return names
 }
 
 // newestSurvivor returns the survivor with the newest changes. Among equals it prefers self.
