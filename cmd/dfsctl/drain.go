@@ -87,7 +87,7 @@ While too few other peers can take the replicas, the data stays, new files lack 
 		}
 		if *wait {
 			if drain, err = followDrain(c.Context(), client, drain, waitLimit, c.ErrOrStderr()); err != nil {
-				return err
+				return explainInterruptedWait(c.Context(), err, "dfsctl status")
 			}
 			cli.WarnOfDamage(c.Context(), c.ErrOrStderr(), client)
 		}

@@ -55,6 +55,7 @@ that only current members receive.`,
 		progress, err := client.Encrypt(c.Context(), *rotate)
 		if err == nil && *wait {
 			progress, err = awaitEncryption(c.Context(), client, waitLimit, c.ErrOrStderr())
+			err = explainInterruptedWait(c.Context(), err, "dfsctl status")
 		} else if err == nil && !*rotate {
 			progress = awaitPlainCount(c.Context(), client, progress)
 		}

@@ -264,7 +264,7 @@ func printRemoval(w io.Writer, req admin.RemoveAsk, r admin.Removal) {
 	}
 
 	if kept := r.HeldBytes - r.LostBytes; kept > 0 {
-		fmt.Fprintf(w, "%s that it held have other replicas; dfsctl status shows whether copies are missing\n",
+		fmt.Fprintf(w, "%s of its data is also on other peers; dfsctl status shows whether replicas are missing\n",
 			cluster.FormatBytes(kept))
 	}
 	if r.LostExtents > 0 && (r.State == "dead" || req.Now) {

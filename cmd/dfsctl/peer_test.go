@@ -25,8 +25,8 @@ func TestPeerRemoveNeedsConfirmationForLivePeer(t *testing.T) {
 		{[]string{"host-c"}, 4, ""},
 		{[]string{"host-c", "--yes", "--dry-run"}, 0, "host-c is alive and was not removed\n"},
 		{[]string{"host-c", "--yes"}, 0, "removed host-c\n"},
-		{[]string{"host-b"}, 0, "removed host-b\n3.1 MB that it held have other replicas; " +
-			"dfsctl status shows whether copies are missing\n"},
+		{[]string{"host-b"}, 0, "removed host-b\n3.1 MB of its data is also on other peers; " +
+			"dfsctl status shows whether replicas are missing\n"},
 		{[]string{"host-b"}, 3, ""},
 	} {
 		code, out, stderr := p.runCtl(t, append(append([]string{"peer", "remove"}, c.args...), "--data", p.data)...)

@@ -7,7 +7,9 @@ import (
 	"iter"
 	"time"
 
+	"dfs/cmd/internal/cli"
 	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // pollReportInterval is the time between two lines of progress during a --wait.
@@ -47,4 +49,13 @@ func withOptionalTimeout(ctx context.Context, timeout time.Duration) (context.Co
 		return ctx, func() {}
 	}
 	return context.WithTimeout(ctx, timeout)
+}
+
+// explainInterruptedWait replaces the error of a wait that the user has interrupted. statusCommand shows the progress.
+func explainInterruptedWait(ctx context.Context, err error, statusCommand string) error {
+	if err == nil || ctx.Err() == nil {
+		return err
+	}
+	return cli.Hint(fault.New("wait", fault.Canceled, "the command was interrupted, but the work continues"),
+		"%s", statusCommand)
 }

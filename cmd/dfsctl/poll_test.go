@@ -9,6 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"dfs/cluster/admin"
+	"dfs/cluster/admin/admintest"
+	"dfs/cmd/dfsctl/locate"
+	"dfs/cmd/internal/cli"
 	"dfs/net/clock/clocktest"
 )
 
@@ -59,4 +63,43 @@ func TestPollsWithoutTimeoutReportEveryFiveSecondsUntilCanceled(t *testing.T) {
 			t.Errorf("got the reports %q, want %q", &got, want)
 		}
 	})
+}
+
+// busyPeer never finishes a scrub or a drain. It calls onPoll whenever a client asks for the progress.
+type busyPeer struct {
+	*admintest.Fake
+	admin.DrainHandler
+	onPoll func()
+}
+
+func (p busyPeer) Scrub(_ context.Context, verb string) (admin.Scrub, error) {
+	if verb == admin.ScrubStatus {
+		p.onPoll()
+	}
+	return admin.Scrub{Peers: []admin.ScrubPeer{{State: "running"}}}, nil
+}
+
+func (p busyPeer) DrainPeer(_ context.Context, d admin.Drain) (admin.Drain, error) {
+	if d.Look {
+		p.onPoll()
+	}
+	return admin.Drain{Peer: d.Peer, State: "draining", HeldExtents: 1}, nil
+}
+
+func TestInterruptedWaitSaysThatTheWorkContinues(t *testing.T) {
+	for _, command := range []string{"scrub start", "peer drain host-b"} {
+		ctx, interrupt := context.WithCancel(t.Context())
+		p := startCustomFakePeer(t, func(f *admintest.Fake) admin.ManagedPeer {
+			return busyPeer{Fake: f, onPoll: interrupt}
+		})
+		root := newRootCmd(&locate.Locator{})
+		root.SetArgs(append(strings.Fields(command), "--wait", "--data", p.data))
+
+		var stderr strings.Builder
+		code := cli.Main(ctx, root, &stderr)
+
+		if want := "interrupted, but the work continues"; code != cli.Failed || !strings.Contains(stderr.String(), want) {
+			t.Errorf("%s: got the code %d and %q, want %d and %q", command, code, &stderr, cli.Failed, want)
+		}
+	}
 }

@@ -40,7 +40,7 @@ func (x *app) rebalanceCmd() *cobra.Command {
 
 			if wait := c.Flags().Lookup("wait"); wait != nil && wait.Value.String() == "true" {
 				if r, err = followRebalance(c, client, waitLimit); err != nil {
-					return err
+					return explainInterruptedWait(c.Context(), err, "dfsctl rebalance status")
 				}
 			}
 			return x.printResult(c, r, func(w io.Writer) { printRebalance(w, use, r) })

@@ -28,7 +28,8 @@ func (x *app) scrubCmd() *cobra.Command {
 			}
 			if wait := c.Flags().Lookup("wait"); wait != nil && wait.Value.String() == "true" {
 				if doc, err = awaitScrub(c, client); err != nil {
-					return locate.HintIfNotRunning(client, err)
+					return explainInterruptedWait(c.Context(), locate.HintIfNotRunning(client, err),
+						"dfsctl scrub status")
 				}
 			}
 			return x.printResult(c, doc, func(w io.Writer) { printScrub(w, doc) })

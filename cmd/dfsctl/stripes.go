@@ -73,6 +73,7 @@ never becomes less safe. The command reports how many differ from DIR for these 
 		if err == nil && *wait {
 			unchanged := doc.Unchanged
 			doc, err = awaitConversion(c.Context(), client, path)
+			err = explainInterruptedWait(c.Context(), err, "the same command, to wait again")
 			doc.Unchanged = unchanged
 		}
 		if err != nil {
@@ -103,7 +104,7 @@ func awaitConversion(ctx context.Context, client *admin.Client, path string) (do
 			return doc, err
 		}
 	}
-	return doc, fault.WrapKind("convert", fault.Canceled, ctx.Err())
+	return doc, ctx.Err()
 }
 
 func printConversion(w io.Writer, d admin.Conversion) {
