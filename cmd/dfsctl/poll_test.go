@@ -98,7 +98,8 @@ func TestInterruptedWaitSaysThatTheWorkContinues(t *testing.T) {
 		var stderr strings.Builder
 		code := cli.Main(ctx, root, &stderr)
 
-		if want := "interrupted, but the work continues"; code != cli.Failed || !strings.Contains(stderr.String(), want) {
+		const want = "interrupted, but the work continues"
+		if code != cli.Failed || !strings.Contains(stderr.String(), want) {
 			t.Errorf("%s: got the code %d and %q, want %d and %q", command, code, &stderr, cli.Failed, want)
 		}
 	}

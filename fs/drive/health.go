@@ -31,7 +31,7 @@ func (d *Mount) HasRecovered() bool {
 	return d.FS == nil || (d.Driver.Serves() && !d.MarkedBriefly() && d.FS.Locks().Confirmed())
 }
 
-// writeBackHistory is what LogWriteBack must know of the mount's past. Tasks outlast a reload, so the ledger has a copy.
+// writeBackHistory has the past events that LogWriteBack checks. Tasks outlast a reload, so the ledger has a copy.
 type writeBackHistory struct {
 	wasUsed      atomic.Bool  // a rule has given an inode write-back caching; the rule may be gone by now
 	lastLateLoss atomic.Int64 // by clock.Boot; 0: never
