@@ -119,12 +119,31 @@ func (a *opApplier) adoptLayout(n *loadedInode, next placement.Layout, budget *i
 	return a.listInStage(n, MovedDirs, budget)
 }
 
-// listIfRaised lists n in a stage if its layout asks for more replicas than the earlier one, old. A striped layout is
-// left to the conversion, because a further replica of all its data might not fit.
+// listIfRaised lists n in a stage if its new layout may ask for more replicas than its data has. old is its previous
+// redundancy. A striped layout is left to the conversion, because a further replica of all its data might not fit.
 func (a *opApplier) listIfRaised(n *loadedInode, old placement.Redundancy, budget *int) error {
-	if n.Layout.IsStriped() || n.Layout.ToleratedFailures() <= n.Layout.As(old).ToleratedFailures() {
+	if n.Layout.IsStriped() || n.Layout.Redundancy() == old {
 		return nil
 	}
+
+	earlier := []placement.Redundancy{old}
+	if n.Type == Dir { // its entries may not have followed the previous change yet
+		progress, _, err := readRelayoutProgress(a.tx, n.Ino)
+		if err != nil {
+			return err
+		}
+		earlier = progress.oldRedundancies
+	}
+
+	// Data that awaits its conversion to stripes may have any number of replicas.
+	mayBeWeaker := func(r placement.Redundancy) bool {
+		layout := n.Layout.As(r)
+		return layout.IsStriped() || layout.ToleratedFailures() < n.Layout.ToleratedFailures()
+	}
+	if !slices.ContainsFunc(earlier, mayBeWeaker) {
+		return nil
+	}
+
 	if formatLevel, err := state.NewView(a.tx).Level(); err != nil || formatLevel < level.Cooperation {
 		return err
 	}

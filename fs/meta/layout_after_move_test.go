@@ -211,6 +211,38 @@ func TestRaisedReplicaCountShowsInSafetyAtOnce(t *testing.T) {
 	}
 }
 
+func TestReplicaCountIsRaisedAfterAnUnconvertedStripedLayout(t *testing.T) {
+	for _, isPropagated := range []bool{false, true} {
+		d, dirs := newDriveWithCopyDirs(t, level.Cooperation)
+		d.fillWithExtents(d.createFileIn(d.createDir(dirs[1], "sub"), "f"), 5)
+		d.setLayout(dirs[1], placement.Layout{Data: 4, Parity: 2})
+		if isPropagated {
+			d.propagateLayouts()
+		}
+
+		d.setLayout(dirs[1], placement.Layout{Copies: 2})
+		d.propagateMovedLayouts()
+
+		if got := d.belowTarget().Extents; got != 5 {
+			t.Errorf("propagated=%v: %d extents wait for repair, want 5", isPropagated, got)
+		}
+	}
+}
+
+func TestReplicaCountIsRaisedAfterAnUnfinishedChange(t *testing.T) {
+	d, dirs := newDriveWithCopyDirs(t, level.Cooperation-1)
+	d.fillWithExtents(d.createFileIn(dirs[1], "f"), 5)
+	d.setLayout(dirs[1], placement.Layout{Copies: 3})
+	d.applyFact(state.RaiseFormatLevel{Level: level.Cooperation})
+
+	d.setLayout(dirs[1], placement.Layout{Copies: 2})
+	d.propagateMovedLayouts()
+
+	if got := d.belowTarget().Extents; got != 5 {
+		t.Errorf("%d extents wait for repair, want 5", got)
+	}
+}
+
 func TestOtherLayoutChangesAreLeftToTheConversion(t *testing.T) {
 	for _, c := range []struct {
 		name        string
