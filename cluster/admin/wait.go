@@ -89,7 +89,7 @@ func (c *controlServer) checkCondition(
 		}
 		why = string(req.Path) + " is not yet synced on the peers, machines and zones that its layout asks for"
 		return ok, why, "dfsctl status; a peer or disk that is offline must come back, or be removed; " +
-			"one that is behind needs time (--timeout 0); dfsctl layout convert applies a new layout now", err
+			"one that is behind needs time (--timeout 0); for a new layout, see dfsctl layout convert --help", err
 	}
 
 	status, err := c.status(ctx)

@@ -150,8 +150,9 @@ inherit its layout.
   commit=auto             restore the default
   trash=TIME|off|inherit  how long the trash keeps files removed from now on, in PATH and below
 
-Existing files follow a new replica or shard count unless they have their own. Further replicas are made at once.
-Data is erasure-coded once it has been unchanged for an hour, or at once by "dfsctl layout convert".
+Existing files follow a new replica or shard count, except in subdirectories with a different one. Further replicas
+are made at once, and a lower count applies within 15 minutes. Data is erasure-coded once it has been unchanged for an
+hour. "dfsctl layout convert" skips these waits.
 Only root and the peer's owner may ask for more replicas, shards or zones than the members provide.`,
 		Example: "  dfsctl layout set ~/dfs/photos copies=3,policy=least-stored\n" +
 			"  dfsctl layout set ~/dfs/build commit=writeback",

@@ -73,7 +73,7 @@ never becomes less safe. The command reports how many differ from DIR for these 
 		if err == nil && *wait {
 			unchanged := doc.Unchanged
 			doc, err = awaitConversion(c.Context(), client, path)
-			err = explainInterruptedWait(c.Context(), err, "the same command, to wait again")
+			err = explainInterruptedWait(c.Context(), err, "run the same command to wait again")
 			doc.Unchanged = unchanged
 		}
 		if err != nil {

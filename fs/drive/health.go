@@ -31,7 +31,8 @@ func (d *Mount) HasRecovered() bool {
 	return d.FS == nil || (d.Driver.Serves() && !d.MarkedBriefly() && d.FS.Locks().Confirmed())
 }
 
-// writeBackHistory has the past events that LogWriteBack checks. Tasks outlast a reload, so the ledger has a copy.
+// writeBackHistory records the use of write-back rules and the last late loss. Tasks outlast a reload, so the ledger
+// has a copy.
 type writeBackHistory struct {
 	wasUsed      atomic.Bool  // a rule has given an inode write-back caching; the rule may be gone by now
 	lastLateLoss atomic.Int64 // by clock.Boot; 0: never

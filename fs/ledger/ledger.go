@@ -55,7 +55,7 @@ const (
 	Mark  // the kernel may have a long name of Ino
 	// a daemon that understands format level Count has begun or accepted the ledger
 	Accepted
-	// the mount's past with commit=writeback; Count is the time of the last refusal of a late change, or 0
+	// a flag says whether commit=writeback was used; Count is the time of the last refusal of a late change, or 0
 	WriteBack
 )
 
