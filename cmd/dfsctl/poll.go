@@ -51,11 +51,11 @@ func withOptionalTimeout(ctx context.Context, timeout time.Duration) (context.Co
 	return context.WithTimeout(ctx, timeout)
 }
 
-// explainInterruptedWait replaces the error of a wait that the user has interrupted. statusCommand shows the progress.
-func explainInterruptedWait(ctx context.Context, err error, statusCommand string) error {
+// explainInterruptedWait replaces the error of a wait that the user has interrupted. next is the next step.
+func explainInterruptedWait(ctx context.Context, err error, next string) error {
 	if err == nil || ctx.Err() == nil {
 		return err
 	}
 	return cli.Hint(fault.New("wait", fault.Canceled, "the command was interrupted, but the work continues"),
-		"%s", statusCommand)
+		"%s", next)
 }
