@@ -237,8 +237,11 @@ const (
 	//   - A higher replica count reaches existing files at once: meta.RaisedDirs.
 	Cooperation uint32 = 27
 
+	// Level28 is the level of the next release.
+	Level28 uint32 = 28
+
 	Floor  = SafeDefaults // the level of the last release, and the lowest at which this program serves
-	Newest = Cooperation  // the highest level that this program understands
+	Newest = Level28      // the highest level that this program understands
 )
 
 // FormatLevelSource returns the level of the cluster as known to this peer. The level never goes down. state.Machine is

@@ -39,6 +39,7 @@ var Releases = []*Release{
 	{Version: "0.9.0", Commit: "3d91b2825", Level: level.WayBack},
 	{Version: "0.10.0", Commit: "95c38d880", Level: level.TrueResults},
 	{Version: "0.11.0", Commit: "63fa22dff", Level: level.SafeDefaults},
+	{Version: "0.12.0", Commit: "92ebca901", Level: level.Cooperation},
 }
 
 // LastRelease returns the release from which peers are reloaded, and updated one after another.

@@ -13,7 +13,7 @@ import (
 )
 
 // devVersion is the version of commits without a tag. It sorts after the last release, and before the next one.
-const devVersion = "0.12.0-dev"
+const devVersion = "0.13.0-dev"
 
 // commit describes the source, as .package/commit has it: the commit's id, its time in seconds since 1970, and `git
 // describe`, which is empty without a tag.
@@ -21,7 +21,7 @@ var commit string
 
 // Version is the tag of the commit from which this program was built, without the v. For a commit without a tag it is
 // devVersion, followed by the commit's time and id, so that later versions sort after earlier ones:
-// 0.12.0-dev+20261224030344.6372a63.
+// 0.13.0-dev+20261224030344.6372a63.
 var Version = version(commit, debug.ReadBuildInfo)
 
 func version(commit string, build func() (*debug.BuildInfo, bool)) string {

@@ -23,16 +23,16 @@ func TestVersion(t *testing.T) {
 		build  func() (*debug.BuildInfo, bool)
 		want   string
 	}{
-		{"6372a63f00 1798081424 ", noBuildInfo, "0.12.0-dev+20261224030344.6372a63"},
+		{"6372a63f00 1798081424 ", noBuildInfo, "0.13.0-dev+20261224030344.6372a63"},
 		{"6372a63f00 1798081424 v0.4.0", noBuildInfo, "0.4.0"},
 		{"6372a63f00 1798081424 v0.3.0-rc1", noBuildInfo, "0.3.0-rc1"},
-		{"6372a63f00 1798081424 v0.4.0-14-g6372a63", noBuildInfo, "0.12.0-dev+20261224030344.6372a63"},
+		{"6372a63f00 1798081424 v0.4.0-14-g6372a63", noBuildInfo, "0.13.0-dev+20261224030344.6372a63"},
 		// an old git
-		{"6372a63f00 1798081424 %(describe:match=v[0-9]*)", noBuildInfo, "0.12.0-dev+20261224030344.6372a63"},
-		{"$Format:%H %ct$", noBuildInfo, "0.12.0-dev"},
+		{"6372a63f00 1798081424 %(describe:match=v[0-9]*)", noBuildInfo, "0.13.0-dev+20261224030344.6372a63"},
+		{"$Format:%H %ct$", noBuildInfo, "0.13.0-dev"},
 		// Neither git nor an archive from git.
-		{"", withVCSInfo, "0.12.0-dev+20261224030344.6372a63"},
-		{"", noBuildInfo, "0.12.0-dev"},
+		{"", withVCSInfo, "0.13.0-dev+20261224030344.6372a63"},
+		{"", noBuildInfo, "0.13.0-dev"},
 	} {
 		if got := version(c.commit, c.build); got != c.want {
 			t.Errorf("version of %q: %s, not %s", c.commit, got, c.want)
