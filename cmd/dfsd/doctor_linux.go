@@ -17,12 +17,12 @@ import (
 	"dfs/cmd/internal/host/peerconf"
 	"dfs/cmd/internal/host/peerdir"
 	"dfs/cmd/internal/host/pidlock"
-	"dfs/fs/history/trash/origin"
 	"dfs/fs/mount"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
 	"dfs/net/localrpc"
+	"dfs/net/procstat"
 )
 
 func isOpenToOthers(info fs.FileInfo) bool { return info.Mode().Perm()&0o077 != 0 }
@@ -145,7 +145,7 @@ func checkMounts(dataDir string) doctorCheckResult {
 	if pid, point, found := mount.FindDeadMount(dataDir, strings.TrimPrefix(mounttab.FSType, "fuse.")); found {
 		return failedCheck("mounts", "restart its container or service while the peer runs; see docs/containers.md",
 			"the volume %s of process %d (%s) belongs to a daemon that has ended", point, pid,
-			origin.Describe(uint32(pid)).Name)
+			procstat.Describe(uint32(pid)).Name)
 	}
 	if inOwnPIDNamespace() {
 		return failedCheck("mounts", shareProcessesFix, callersUnknownProblem)

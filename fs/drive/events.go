@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"dfs/cluster/state"
-	"dfs/fs/history/trash/origin"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/vfs/locking"
+	"dfs/net/procstat"
 )
 
 // The text of an event reaches the daemon's log, the other peers and their hooks. So it has no names of files. These
@@ -69,7 +69,7 @@ func (d *Mount) lockLimitEvents() func(locking.ReachedLimit) {
 		program := fmt.Sprintf("process %d", limit.PID)
 		if limit.Session != d.Store.Session.ID.Load() {
 			program += " on " + d.machineOf(limit.Session)
-		} else if name := origin.Describe(limit.PID).Name; name != "" {
+		} else if name := procstat.Describe(limit.PID).Name; name != "" {
 			program = fmt.Sprintf("%q (%s)", name, program)
 		}
 

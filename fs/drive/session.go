@@ -12,11 +12,11 @@ import (
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
 	"dfs/fs/drive/message"
-	"dfs/fs/history/trash/origin"
 	"dfs/fs/meta"
 	"dfs/fs/vfs/locking"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/procstat"
 )
 
 // RenewSessionIfEnded begins a new session when this one has ended. An error means that another process runs as the
@@ -140,9 +140,9 @@ func (d *Mount) describeLockLoss(while string) string {
 }
 
 // fenceEvents returns locking.Options.FenceRefused.
-func (d *Mount) fenceEvents() func(origin.Process, meta.Ino) {
+func (d *Mount) fenceEvents() func(procstat.Process, meta.Ino) {
 	limiter := fileEventLimiter{lastRaised: map[meta.Ino]time.Time{}}
-	return func(p origin.Process, locked meta.Ino) {
+	return func(p procstat.Process, locked meta.Ino) {
 		if limiter.allow(locked) {
 			d.Events.Add("locks lost", fmt.Sprintf("%q (process %d) has lost a file lock, or bytes under it, and "+
 				"cannot change that file's directory; restart it", p.Name, p.ID), "file", d.pathOf(locked))

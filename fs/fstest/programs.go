@@ -3,8 +3,8 @@ package fstest
 import (
 	"context"
 
-	"dfs/fs/history/trash/origin"
 	"dfs/net/procname"
+	"dfs/net/procstat"
 )
 
 // The processes of a machine that Describe makes up. Each has one thread.
@@ -17,16 +17,16 @@ const (
 )
 
 // Describe is a vfs.Options.Describe for those processes.
-func Describe(thread uint32) origin.Process {
+func Describe(thread uint32) procstat.Process {
 	switch thread {
 	case Sidecar, Person:
-		return origin.Process{ID: thread, Parent: 1}
+		return procstat.Process{ID: thread, Parent: 1}
 	case Task:
-		return origin.Process{ID: thread, Parent: Sidecar}
+		return procstat.Process{ID: thread, Parent: Sidecar}
 	case LogWriter:
-		return origin.Process{ID: thread, Parent: Sidecar, Name: procname.LogWriter}
+		return procstat.Process{ID: thread, Parent: Sidecar, Name: procname.LogWriter}
 	}
-	return origin.Process{}
+	return procstat.Process{}
 }
 
 // ContextOfThread returns the context of a thread's call.

@@ -1,10 +1,8 @@
 package vfs
 
 import (
-	"cmp"
-
-	"dfs/fs/history/trash/origin"
 	"dfs/fs/meta"
+	"dfs/net/procstat"
 )
 
 // OpenerInfo is one open of a file or directory.
@@ -29,7 +27,7 @@ func (f *FS) Openers(ino meta.Ino) (openers []OpenerInfo) {
 	// A handle may know only the thread that has opened it. /proc is read for its process outside the mutex.
 	for i := range openers {
 		if openers[i].PID != 0 {
-			openers[i].PID = cmp.Or(origin.Describe(openers[i].PID).ID, openers[i].PID)
+			openers[i].PID = procstat.ProcessOf(openers[i].PID)
 		}
 	}
 	return openers

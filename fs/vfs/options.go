@@ -12,12 +12,12 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/fs/coherence"
 	"dfs/fs/delegate/journal"
-	"dfs/fs/history/trash/origin"
 	"dfs/fs/ledger"
 	"dfs/fs/meta"
 	"dfs/fs/vfs/locking"
 	"dfs/net/clock"
 	"dfs/net/cluster"
+	"dfs/net/procstat"
 )
 
 // Options are the parts and settings of an FS. Package drive builds two kinds of FS: that of a mount, and that of a
@@ -111,7 +111,7 @@ type Options struct {
 	Now  func() time.Time     // wall clock of timestamps; default time.Now
 	Boot func() time.Duration // clock of leases; default CLOCK_BOOTTIME
 
-	Describe func(thread uint32) origin.Process // default origin.Describe
+	Describe func(thread uint32) procstat.Process // default procstat.Describe
 
 	DirtyBytes int64 // limit on the buffers of all files; default 64 MiB
 	FileBytes  int64 // limit on the buffer of one file; default half of DirtyBytes
@@ -184,6 +184,6 @@ func (opts *Options) setDefaults() {
 		opts.Boot = clock.Boot
 	}
 	if opts.Describe == nil {
-		opts.Describe = origin.Describe
+		opts.Describe = procstat.Describe
 	}
 }

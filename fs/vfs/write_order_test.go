@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"dfs/fs/fstest"
-	"dfs/fs/history/trash/origin"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
+	"dfs/net/procstat"
 )
 
 // The threads of orderFixture. Any other number cannot be seen.
@@ -28,7 +28,7 @@ const (
 	hidden
 )
 
-var orderThreads = map[uint32]origin.Process{
+var orderThreads = map[uint32]procstat.Process{
 	shell:     {ID: shell, Name: "sh"},
 	job:       {ID: job, Parent: shell, Name: "job"},
 	jobThread: {ID: job, Parent: shell, Name: "worker"},
@@ -49,7 +49,7 @@ type orderFixture struct {
 }
 
 func newOrderFixture(t *testing.T) *orderFixture {
-	d := fstest.NewDrive(t, vfs.Options{Describe: func(thread uint32) origin.Process { return orderThreads[thread] }})
+	d := fstest.NewDrive(t, vfs.Options{Describe: func(thread uint32) procstat.Process { return orderThreads[thread] }})
 	f := &orderFixture{Drive: d, t: t, other: d.Join(vfs.Options{})}
 
 	log, created := createFile(t, f.other, "log")

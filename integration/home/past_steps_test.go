@@ -15,8 +15,8 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/node"
-	"dfs/fs/history/trash/origin"
 	"dfs/fs/meta"
+	"dfs/net/procstat"
 )
 
 // This file has the steps of the histories of TestRestoresMatchFullCopiesOfThePast. Each changes both the drive and
@@ -60,7 +60,7 @@ func (h *treeHistory) must(err error) {
 var lastProcessID atomic.Uint32
 
 // describeProcess lets the daemon tell the programs of a history apart, as /proc would.
-func describeProcess(id uint32) origin.Process { return origin.Process{Name: "program", ID: id} }
+func describeProcess(id uint32) procstat.Process { return procstat.Process{Name: "program", ID: id} }
 
 // run runs a program, as a process of its own.
 func (h *treeHistory) run(program func()) {

@@ -11,11 +11,11 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/cluster/suspend"
 	"dfs/fs/drive"
-	"dfs/fs/history/trash/origin"
 	"dfs/fs/meta"
 	"dfs/net/addr"
 	"dfs/net/localrpc"
 	"dfs/net/peer"
+	"dfs/net/procstat"
 )
 
 // HostEnvironment is the network, the clock, the kernel and the disks of a peer. Besides these, a peer uses only timers
@@ -32,7 +32,7 @@ type HostEnvironment struct {
 	WatchSleep  func(context.Context, suspend.SleepWakeListener) error // see suspend.Watch
 	ListenLocal func(dir, name string) (net.Listener, error)           // see localrpc.Listen
 	Committing  func(meta.Commit)                                      // see vfs.Options
-	Describe    func(thread uint32) origin.Process                     // see vfs.Options
+	Describe    func(thread uint32) procstat.Process                   // see vfs.Options
 }
 
 // thisMachine returns the machine on which this process runs.

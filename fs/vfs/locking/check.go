@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs/meta"
 	"dfs/net/fault"
+	"dfs/net/procstat"
 )
 
 // The mount calls these checks for the calls of programs that need no op of their own. Each check may wait while the
@@ -46,7 +47,7 @@ func (m *Manager) SkipsTruncation(ctx context.Context, st meta.Inode) bool {
 // CheckWrite is CheckChange for a change of bytes through h.
 func (m *Manager) CheckWrite(ctx context.Context, h *OpenFile) error {
 	if m.fences.inUse.Load() && h.writerPID.Load() == 0 {
-		h.writerPID.Store(processOf(m.mount.Thread(ctx)))
+		h.writerPID.Store(procstat.ProcessOf(m.mount.Thread(ctx)))
 	}
 	return m.fences.admit(ctx, fencedChange{ino: h.Ino})
 }

@@ -6,6 +6,7 @@ import (
 
 	"dfs/fs/lock"
 	"dfs/fs/meta"
+	"dfs/net/procstat"
 )
 
 // A program may lock one file to protect others. So before another mount can get the range of an exclusive lock, this
@@ -58,7 +59,7 @@ func (s *criticalSection) heldBy(process uint32) bool { return slices.Contains(s
 
 // mayInvolve reports whether a process may be a holder or its descendant. It returns true if either is unknown.
 func (s *criticalSection) mayInvolve(process uint32) bool {
-	ancestry := slices.Collect(lineage(process))
+	ancestry := procstat.Lineage(process)
 	return s.heldBy(0) || len(ancestry) == 0 || slices.ContainsFunc(ancestry, s.heldBy)
 }
 

@@ -11,6 +11,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/net/clock"
 	"dfs/net/fault"
+	"dfs/net/procstat"
 )
 
 // The kernel grants a flock on a directory by itself, and tells the daemon of neither the lock nor the unlock. So the
@@ -143,7 +144,7 @@ func (m *Manager) findLocker(h *dirHandle, writer uint32) uint32 {
 	switch {
 	case h.Opener == writer || h.openerIsGone():
 		suspects = []uint32{writer}
-	case slices.Contains(slices.Collect(lineage(writer)), h.Opener):
+	case slices.Contains(procstat.Lineage(writer), h.Opener):
 		suspects = []uint32{h.Opener, writer}
 	}
 	for _, process := range suspects {
@@ -158,7 +159,7 @@ func (m *Manager) findLocker(h *dirHandle, writer uint32) uint32 {
 	return 0
 }
 
-func (h *dirHandle) openerIsGone() bool { return h.Opener == 0 || processEnded(int(h.Opener)) }
+func (h *dirHandle) openerIsGone() bool { return h.Opener == 0 || procstat.HasEnded(h.Opener) }
 
 // clusterLockOf returns the owner of this mount's cluster lock on dir, and its handles. If there are none, the owner is
 // a new one. One owner serves all programs, because the kernel keeps them apart. That is not true of an orphan.

@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/fs/history/trash/origin"
 	"dfs/fs/ledger"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
+	"dfs/net/procstat"
 )
 
 // A program may lock one file to protect a whole directory, and never use that descriptor again. It would not notice
@@ -113,7 +113,7 @@ func (set *fenceSet) addCandidate(id Handle, h *OpenFile) {
 	set.mu.Unlock()
 	if !known {
 		candidate.lockedDir = set.manager.firstDirOf(h.Ino)
-		candidate.openerPID = processOf(h.Opener)
+		candidate.openerPID = procstat.ProcessOf(h.Opener)
 	}
 
 	candidate.requestedAt = set.mount.Boot()
@@ -229,12 +229,12 @@ func (m *Manager) Unfence(id Handle) {
 
 // ReportFenced returns the running processes that have lost an exclusive lock through a handle that is still open.
 // The caller must name them in an event.
-func (m *Manager) ReportFenced() (processes []origin.Process) {
+func (m *Manager) ReportFenced() (processes []procstat.Process) {
 	for _, f := range m.fences.list() {
 		f.reported.Store(true)
 		for _, id := range []uint32{f.lockerPID, f.openerPID} {
-			if id != 0 && !processEnded(int(id)) {
-				if p := (origin.Process{ID: id, Name: origin.Describe(id).Name}); !slices.Contains(processes, p) {
+			if id != 0 && !procstat.HasEnded(id) {
+				if p := (procstat.Process{ID: id, Name: procstat.Describe(id).Name}); !slices.Contains(processes, p) {
 					processes = append(processes, p)
 				}
 			}
@@ -251,6 +251,6 @@ func (set *fenceSet) reportRefusal(f *lostLockFence, process uint32) {
 		"ino", f.ino)
 	if named := f.reported.Load() && (process == f.lockerPID || process == f.openerPID); !named &&
 		opts.FenceRefused != nil {
-		opts.FenceRefused(origin.Process{ID: process, Name: origin.Describe(process).Name}, f.ino)
+		opts.FenceRefused(procstat.Process{ID: process, Name: procstat.Describe(process).Name}, f.ino)
 	}
 }

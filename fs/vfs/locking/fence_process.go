@@ -2,11 +2,10 @@ package locking
 
 import (
 	"cmp"
-	"iter"
 	"time"
 
-	"dfs/fs/history/trash/origin"
 	"dfs/fs/meta"
+	"dfs/net/procstat"
 )
 
 // ProcessInspector answers questions about the processes of this machine. mount.ProcessInspector describes the methods.
@@ -16,31 +15,8 @@ type ProcessInspector interface {
 	StartTime(process uint32) time.Duration
 }
 
-const (
-	coverCacheTTL = time.Second // a fence remembers which threads it covers for this time
-	ancestorsMax  = 256
-)
-
-// processOf returns the process of a thread. A thread that cannot be seen counts as a process.
-func processOf(thread uint32) uint32 {
-	if thread == 0 {
-		return 0
-	}
-	return cmp.Or(origin.Describe(thread).ID, thread)
-}
-
-// lineage yields the process of a thread and then its ancestors, as far as they can be seen.
-func lineage(thread uint32) iter.Seq[uint32] {
-	return func(yield func(uint32) bool) {
-		for i, next := 0, thread; i < ancestorsMax && next != 0; i++ {
-			p := origin.Describe(next)
-			if p.ID == 0 || !yield(p.ID) {
-				return
-			}
-			next = p.Parent
-		}
-	}
-}
+// coverCacheTTL is the time for which a fence remembers which threads it covers.
+const coverCacheTTL = time.Second
 
 // covers reports whether f applies to the changes of a thread. It uses a cache, so its answer is good enough to permit
 // a change, but not to refuse one.
@@ -51,15 +27,13 @@ func (set *fenceSet) covers(f *lostLockFence, thread uint32) bool {
 // coveringProcess returns the process because of which f covers a thread, or 0. That is the nearest among the thread's
 // process and its ancestors that keeps the handle of f open, unless a nearer one has taken the lock anew.
 func (set *fenceSet) coveringProcess(f *lostLockFence, thread uint32, useCache bool) (coveringPID uint32) {
-	var visited []uint32
-	for thread != 0 && len(visited) < ancestorsMax {
-		if known, found := set.cachedCover(f, thread); found && useCache {
-			coveringPID = known
-			break
-		}
+	if known, found := set.cachedCover(f, thread); found && useCache {
+		return known
+	}
 
+	var visited []uint32
+	for thread, p := range procstat.Ancestry(thread, procstat.Describe) {
 		visited = append(visited, thread)
-		p := origin.Describe(thread)
 		process := cmp.Or(p.ID, thread)
 		if relockedAt, found := set.lookupFact(f, factRelocked, uint64(process)); found &&
 			set.wasRunningAt(process, time.Duration(relockedAt)) {
@@ -70,7 +44,10 @@ func (set *fenceSet) coveringProcess(f *lostLockFence, thread uint32, useCache b
 			coveringPID = process
 			break
 		}
-		thread = p.Parent
+		if known, found := set.cachedCover(f, p.Parent); found && useCache {
+			coveringPID = known
+			break
+		}
 	}
 
 	// All threads on the way up have the same answer.
@@ -151,20 +128,25 @@ func (set *fenceSet) keepsOpen(f *lostLockFence, thread, process uint32) bool {
 // handles, the nearest ancestor that has opened one of them decides.
 func (set *fenceSet) isHeir(f *lostLockFence, process uint32) bool {
 	otherOpeners := map[uint32]bool{}
-	onlyHandle := true
 	for id, h := range set.mount.OpenFilesOf(f.ino) {
 		if id != f.handle {
-			otherOpeners[cmp.Or(set.candidateOf(id).openerPID, processOf(h.Opener))] = true
-			onlyHandle = false
+			otherOpeners[cmp.Or(set.candidateOf(id).openerPID, procstat.ProcessOf(h.Opener))] = true
 		}
 	}
 
-	for i := 0; !onlyHandle && i < ancestorsMax && process != 0 && !otherOpeners[process]; i++ {
-		if process = origin.Describe(process).Parent; process != 0 && process == f.openerPID {
+	if len(otherOpeners) == 0 {
+		return true
+	}
+
+	for id, p := range procstat.Ancestry(process, procstat.Describe) {
+		if otherOpeners[id] {
+			return false
+		}
+		if p.Parent != 0 && p.Parent == f.openerPID {
 			return true
 		}
 	}
-	// No such ancestor was found, as for a process that has detached itself. It counts as an heir unless the file is
-	// locked again, because it may then be the next holder.
-	return onlyHandle || (!otherOpeners[process] && !set.manager.hasLocks(f.ino))
+	// No such ancestor was found, as for a process that has detached itself. It counts as an heir unless another
+	// opener is unknown or the file is locked again, because it may then be the next holder.
+	return !otherOpeners[0] && !set.manager.hasLocks(f.ino)
 }

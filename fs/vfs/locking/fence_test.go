@@ -10,7 +10,6 @@ import (
 
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
-	"dfs/fs/history/trash/origin"
 	"dfs/fs/ledger"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
@@ -19,6 +18,7 @@ import (
 	"dfs/fs/vfs/locking"
 	"dfs/fs/vfs/vfstest"
 	"dfs/net/fault"
+	"dfs/net/procstat"
 )
 
 type callerContext struct {
@@ -42,7 +42,7 @@ type fenceFixture struct {
 	onNextOp          func()                   // ends the session of the next op
 	loggedLocks       map[meta.Ino][]lock.Lock // at the next reload
 	sessionEndIndex   uint64                   // the index at which the session of A has ended
-	reportedProcesses []origin.Process
+	reportedProcesses []procstat.Process
 	queued            meta.Inode // the newest view of A shows this, as if it had a queued commit
 }
 
@@ -120,7 +120,7 @@ func (f *fenceFixture) reload() {
 		vfs.Options{Session: f.MetaA.Session(), Ledger: ledger.Open(f.memory), Proposer: f, Locks: locking.Options{
 			Processes:    f,
 			History:      f,
-			FenceRefused: func(p origin.Process, _ meta.Ino) { f.reportedProcesses = append(f.reportedProcesses, p) },
+			FenceRefused: func(p procstat.Process, _ meta.Ino) { f.reportedProcesses = append(f.reportedProcesses, p) },
 		}})
 	f.A.OpenPagesDropped()
 	f.A.Locks().Recover(f.loggedLocks)

@@ -46,10 +46,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/fs/history/trash/origin"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/net/fault"
+	"dfs/net/procstat"
 )
 
 // Options are the optional parts of a Manager.
@@ -63,7 +63,7 @@ type Options struct {
 	// that opened and locked that descriptor, and nobody.
 	Processes ProcessInspector
 	// FenceRefused is called when a fence first refuses a change of p, unless ReportFenced has listed p. nil: no calls.
-	FenceRefused func(p origin.Process, locked meta.Ino)
+	FenceRefused func(p procstat.Process, locked meta.Ino)
 	// MayReserve reports whether the mount has a lease and may propose meta.SwapLocksForReservation. nil: never.
 	MayReserve func() bool
 	// MayLockDirs reports whether the format level permits cluster locks on directories. nil: never.

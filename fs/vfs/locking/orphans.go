@@ -4,10 +4,10 @@ import (
 	"maps"
 	"slices"
 
-	"dfs/fs/history/trash/origin"
 	"dfs/fs/ledger"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
+	"dfs/net/procstat"
 )
 
 // A mount ends if a crash has lost something that a program saw succeed. Its programs live on, and may reach the next
@@ -41,7 +41,7 @@ func AdoptOrphans(oldLedger, newLedger *ledger.Ledger) {
 		newLedger.Add(ledger.RecordContent{Kind: ledger.Locker, Flags: flags, Ino: e.Ino, ID: e.ID, Count: id})
 		orphan := newLedger.Add(ledger.RecordContent{Kind: ledger.Orphan, Flags: flags, Ino: e.Ino, ID: id, PID: e.PID})
 		if e.Has(flagWholeFile) { // in `exec 9>file; flock 9`, the lock belongs to the shell
-			orphan.SetCount(uint64(origin.Describe(opener).ID))
+			orphan.SetCount(uint64(procstat.Describe(opener).ID))
 		}
 	}
 }
@@ -74,7 +74,8 @@ func lockOpeners(l *ledger.Ledger) map[holderKey]uint32 {
 // isAbandoned reports whether the processes of an orphan have ended. A process outside the daemon's namespace has the
 // number 0, and is never known to have ended.
 func isAbandoned(orphan ledger.RecordContent) bool {
-	return orphan.PID != 0 && processEnded(int(orphan.PID)) && (orphan.Count == 0 || processEnded(int(orphan.Count)))
+	return orphan.PID != 0 && procstat.HasEnded(orphan.PID) &&
+		(orphan.Count == 0 || procstat.HasEnded(uint32(orphan.Count)))
 }
 
 // endOrphansFor ends the orphans that must not block a request for l. The range locks of one process never conflict, so

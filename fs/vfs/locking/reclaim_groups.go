@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"dfs/fs/meta"
+	"dfs/net/procstat"
 )
 
 // A program may lock one file to protect others. So the files that are locked or open for writing form groups, whose
@@ -82,7 +83,7 @@ func (m *Manager) listFileUses(attempt *reclaimAttempt) (uses []fileUse) {
 		_, err := m.mount.OpenFile(id)
 		opener := h.Opener
 		writer := h.writerPID.Load()
-		exited := opener != 0 && processEnded(int(opener)) && (writer == 0 || processEnded(int(writer)))
+		exited := opener != 0 && procstat.HasEnded(opener) && (writer == 0 || procstat.HasEnded(writer))
 		uses = append(uses, fileUse{
 			ino:       h.Ino,
 			threads:   []uint32{opener, writer},
@@ -119,7 +120,7 @@ func (s disjointSets) joinByProcess(uses []fileUse) bool {
 		visible := false
 		for _, thread := range u.threads {
 			if lineages[thread] == nil {
-				lineages[thread] = slices.Collect(lineage(thread))
+				lineages[thread] = procstat.Lineage(thread)
 			}
 			if line := lineages[thread]; len(line) > 0 {
 				visible = true

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"sync"
 
-	"dfs/fs/history/trash/origin"
 	"dfs/fs/ledger"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/net/clock"
 	"dfs/net/fault"
+	"dfs/net/procstat"
 )
 
 // A new daemon recovers the locks of the last one from two sources. The ledger has the locks on which programs count.
@@ -343,10 +343,10 @@ func (m *Manager) lockingPrograms() string {
 
 	var names []string
 	for locker, handles := range lockers {
-		p := origin.Describe(locker)
+		p := procstat.Describe(locker)
 		for _, id := range handles {
 			if h, err := m.mount.OpenFile(id); err == nil && p.ID == 0 { // flock(1) ends, and its shell keeps the lock
-				p = origin.Describe(h.Opener)
+				p = procstat.Describe(h.Opener)
 			}
 		}
 		if p.ID != 0 {

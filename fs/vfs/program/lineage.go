@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/fs/history/trash/origin"
 	"dfs/net/guest"
+	"dfs/net/procstat"
 )
 
 // Relation says whether the writes of a process count as a caller's own. A greater value is a closer relation.
@@ -19,30 +19,28 @@ const (
 
 // Lineage is the process of a thread and its ancestors.
 type Lineage struct {
-	processes []origin.Process
+	processes []procstat.Process
 	unknown   bool // the thread cannot be seen, or it is one of the kernel's, which work for any program
 }
 
 // Lineage returns the lineage of a thread, as far as it can be seen.
 func (c *Classifier) Lineage(thread uint32) Lineage {
 	l := Lineage{unknown: thread == 0}
-	for next := thread; next != 0 && len(l.processes) < depthMax; {
-		p := c.describeCached(next)
+	for id, p := range procstat.Ancestry(thread, c.describeCached) {
 		if p.ID == 0 { // only its number is known
-			l.unknown = l.unknown || next == thread
-			p.ID = next
+			l.unknown = l.unknown || id == thread
+			p.ID = id
 		} else if p.Parent == 0 && p.Name == "kthreadd" { // as for nfsd and ksmbd
 			l.unknown = true
 		}
 		l.processes = append(l.processes, p)
-		next = p.Parent
 	}
 	return l
 }
 
 // RelationTo returns the relation of the lineage's thread to a process. The number 0 stands for an unknown process.
 func (l Lineage) RelationTo(process uint32) Relation {
-	i := slices.IndexFunc(l.processes, func(p origin.Process) bool { return p.ID == process })
+	i := slices.IndexFunc(l.processes, func(p procstat.Process) bool { return p.ID == process })
 	switch {
 	case i >= 0 && !isFileServer(l.processes[i].Name):
 		return Own
@@ -59,7 +57,7 @@ func isFileServer(name string) bool {
 }
 
 // describeCached is Describe, but may use an answer that is up to cacheTime old.
-func (c *Classifier) describeCached(thread uint32) origin.Process {
+func (c *Classifier) describeCached(thread uint32) procstat.Process {
 	c.mu.Lock()
 	t, isCached := c.threads[thread]
 	c.mu.Unlock()

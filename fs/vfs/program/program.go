@@ -6,12 +6,13 @@
 package program
 
 import (
+	"cmp"
 	"maps"
 	"sync"
 	"time"
 
-	"dfs/fs/history/trash/origin"
 	"dfs/net/procname"
+	"dfs/net/procstat"
 )
 
 // Kind is the kind of one program, or the set of the kinds of several. The zero value is the empty set.
@@ -30,15 +31,13 @@ func (k Kind) MayBeTask() bool { return k&(Task|Unknown) != 0 }
 // OnlyTasks reports whether k is not empty, and all its programs certainly write for tasks.
 func (k Kind) OnlyTasks() bool { return k != 0 && k&(Other|Unknown) == 0 }
 
-const (
-	cacheTime = 2 * time.Second // the numbers of threads are used again
-	depthMax  = 64              // of the tree of processes
-)
+// cacheTime is short, because the numbers of threads are used again.
+const cacheTime = 2 * time.Second
 
 // Classifier finds the kinds of threads. It is safe for concurrent use.
 type Classifier struct {
 	now      func() time.Time
-	describe func(thread uint32) origin.Process
+	describe func(thread uint32) procstat.Process
 
 	mu        sync.Mutex
 	sidecars  map[uint32]int // the number of calls of AddSidecar that have not ended
@@ -47,13 +46,13 @@ type Classifier struct {
 }
 
 type cachedThread struct {
-	origin.Process
+	procstat.Process
 	kind   Kind // 0 until it is known
 	readAt time.Time
 }
 
-// NewClassifier returns a Classifier. describe works like origin.Describe.
-func NewClassifier(now func() time.Time, describe func(thread uint32) origin.Process) *Classifier {
+// NewClassifier returns a Classifier. describe works like procstat.Describe.
+func NewClassifier(now func() time.Time, describe func(thread uint32) procstat.Process) *Classifier {
 	return &Classifier{now: now, describe: describe, sidecars: map[uint32]int{}, threads: map[uint32]cachedThread{}}
 }
 
@@ -74,7 +73,7 @@ func (c *Classifier) countSidecar(process uint32, delta int) {
 }
 
 // Describe describes a thread anew. It remembers the answer, so that a following Kind need not read it again.
-func (c *Classifier) Describe(thread uint32) origin.Process {
+func (c *Classifier) Describe(thread uint32) procstat.Process {
 	p := c.describe(thread)
 	now := c.now()
 
@@ -89,50 +88,62 @@ func (c *Classifier) Describe(thread uint32) origin.Process {
 }
 
 // Kind returns the kind of a thread. That is Unknown for the number 0, and for a thread that has ended.
-func (c *Classifier) Kind(thread uint32) Kind { return c.kindAt(thread, 0) }
-
-func (c *Classifier) kindAt(thread uint32, depth int) Kind {
+func (c *Classifier) Kind(thread uint32) Kind {
 	c.mu.Lock()
 	hasSidecar := len(c.sidecars) > 0
-	t, isCached := c.threads[thread]
+	t := c.threads[thread]
 	c.mu.Unlock()
 
 	switch {
-	case !hasSidecar || thread == 0 || depth > depthMax:
+	case !hasSidecar:
 		return Unknown
-	case !isCached || c.now().Sub(t.readAt) > cacheTime:
-		t = cachedThread{Process: c.Describe(thread)}
-	case t.kind != 0:
+	case t.kind != 0 && c.now().Sub(t.readAt) <= cacheTime:
 		return t.kind
 	}
 
-	kind := c.classify(thread, t.Process, depth)
+	var kind Kind
+	visited := map[uint32]procstat.Process{}
+	for id, p := range procstat.Ancestry(thread, c.describeCached) {
+		visited[id] = p
+		if kind = c.classify(id, p); kind != 0 {
+			break
+		}
+	}
+	kind = cmp.Or(kind, Unknown)
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if kind == Unknown { // its parent may have ended since it was read
-		delete(c.threads, thread)
-	} else if cached := c.threads[thread]; cached.Process == t.Process {
-		cached.kind = kind
-		c.threads[thread] = cached
+	for id, p := range visited {
+		if kind == Unknown { // its parent may have ended since it was read
+			delete(c.threads, id)
+		} else if cached := c.threads[id]; cached.Process == p {
+			cached.kind = kind
+			c.threads[id] = cached
+		}
 	}
 	return kind
 }
 
-// classify returns the kind of a thread of the process p.
-func (c *Classifier) classify(thread uint32, p origin.Process, depth int) Kind {
+// classify returns the kind of a thread of the process p, or 0 if it has the kind of p's parent.
+func (c *Classifier) classify(thread uint32, p procstat.Process) Kind {
 	c.mu.Lock()
 	isSidecar := c.sidecars[p.ID] > 0
 	isSidecarChild := c.sidecars[p.Parent] > 0
+	known := c.threads[thread].kind
 	c.mu.Unlock()
+
+	if known != 0 {
+		return known
+	}
+	if isSidecarChild && thread != p.ID { // the main thread has the name
+		p = c.describeCached(p.ID)
+	}
 
 	switch {
 	case p.ID == 0:
 		return Unknown
 	case isSidecar: // some of its calls are on behalf of a program
 		return Unknown
-	case isSidecarChild && thread != p.ID: // the main thread has the name
-		return c.kindAt(p.ID, depth+1)
 	case isSidecarChild && p.Name == procname.LogWriter:
 		return LogWriter
 	case isSidecarChild:
@@ -142,5 +153,5 @@ func (c *Classifier) classify(thread uint32, p origin.Process, depth int) Kind {
 	case p.Parent <= 1:
 		return Other
 	}
-	return c.kindAt(p.Parent, depth+1)
+	return 0
 }

@@ -4,21 +4,21 @@ import (
 	"testing"
 	"time"
 
-	"dfs/fs/history/trash/origin"
 	"dfs/net/procname"
+	"dfs/net/procstat"
 )
 
 const sidecar = 10
 
 // fakeProcessTable has processes by the numbers of their threads.
 type fakeProcessTable struct {
-	threads map[uint32]origin.Process
+	threads map[uint32]procstat.Process
 	now     time.Time
 	reads   int
 }
 
 func newFakeProcessTable() (*fakeProcessTable, *Classifier) {
-	table := &fakeProcessTable{threads: map[uint32]origin.Process{
+	table := &fakeProcessTable{threads: map[uint32]procstat.Process{
 		2:       {ID: 2, Name: "kthreadd"},
 		3:       {ID: 3, Parent: 2, Name: "kworker/u4:0"},
 		sidecar: {ID: sidecar, Parent: 1, Name: "dfsplane"},
@@ -35,7 +35,7 @@ func newFakeProcessTable() (*fakeProcessTable, *Classifier) {
 		44:      {ID: 44, Parent: 44, Name: "loop"},
 	}}
 
-	c := NewClassifier(func() time.Time { return table.now }, func(thread uint32) origin.Process {
+	c := NewClassifier(func() time.Time { return table.now }, func(thread uint32) procstat.Process {
 		table.reads++
 		return table.threads[thread]
 	})
@@ -96,7 +96,7 @@ func TestKindReadsEachProcessOnceUntilItsNumberMayBeReused(t *testing.T) {
 		t.Errorf("%d reads for a process and its parent", table.reads)
 	}
 
-	table.threads[41] = origin.Process{ID: 41, Parent: 21}
+	table.threads[41] = procstat.Process{ID: 41, Parent: 21}
 	table.now = table.now.Add(2 * cacheTime)
 	if got := c.Kind(41); got != Task {
 		t.Errorf("the new process has the kind %d", got)

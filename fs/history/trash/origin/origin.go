@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"dfs/fs/meta"
+	"dfs/net/procstat"
 )
 
 // Pauses that end a removal.
@@ -33,7 +34,7 @@ const (
 // RemovalTracker watches the processes that use one mount. It is safe for concurrent use.
 type RemovalTracker struct {
 	now      func() time.Time
-	describe func(thread uint32) Process
+	describe func(thread uint32) procstat.Process
 
 	mu             sync.Mutex
 	threads        map[uint32]cachedThread
@@ -50,7 +51,7 @@ type bulkDeleteOperation struct {
 	nameCount, processCount int
 	unsynced                bool // no fsync has followed its last name
 	ended                   bool
-	lineage                 []Process                      // of the newest process
+	lineage                 []procstat.Process             // of the newest process
 	program                 string                         // that removes its files
 	dirs                    map[meta.Ino]*dirDeletionTally // from which it has removed names, and those above them
 }
@@ -63,8 +64,8 @@ type dirDeletionTally struct {
 	hasDirectRemoval bool      // one of them was its own
 }
 
-// New returns a RemovalTracker. describe is Describe, except in tests.
-func New(now func() time.Time, describe func(thread uint32) Process) *RemovalTracker {
+// New returns a RemovalTracker. describe is procstat.Describe, except in tests.
+func New(now func() time.Time, describe func(thread uint32) procstat.Process) *RemovalTracker {
 	return &RemovalTracker{
 		now:       now,
 		describe:  describe,
@@ -203,7 +204,7 @@ func (t *RemovalTracker) NoteRemoval(thread uint32, n RemovedName) (o meta.Remov
 	}
 
 	var ancestors []meta.Ino
-	var lineage []Process
+	var lineage []procstat.Process
 	if r := p.removal; r == nil {
 		unlocked(func() {
 			ancestors = n.Way()
@@ -233,7 +234,7 @@ func (t *RemovalTracker) NoteRemoval(thread uint32, n RemovedName) (o meta.Remov
 
 // joinOrStartRemoval returns the removal that a new process continues, as under find -exec, or else a new one.
 func (t *RemovalTracker) joinOrStartRemoval(
-	lineage []Process, ancestors []meta.Ino, rmdir bool, now time.Time,
+	lineage []procstat.Process, ancestors []meta.Ino, rmdir bool, now time.Time,
 ) *bulkDeleteOperation {
 	r := &bulkDeleteOperation{
 		id:           max(rand.Uint32(), 1),
@@ -259,7 +260,7 @@ func (t *RemovalTracker) joinOrStartRemoval(
 }
 
 func (t *RemovalTracker) continues(
-	r *bulkDeleteOperation, lineage []Process, ancestors []meta.Ino, rmdir bool, now time.Time,
+	r *bulkDeleteOperation, lineage []procstat.Process, ancestors []meta.Ino, rmdir bool, now time.Time,
 ) bool {
 	ancestorDepth := commonAncestor(lineage, r.lineage)
 	if ancestorDepth == 0 || (!rmdir && r.program != "" && r.program != lineage[0].Name) {

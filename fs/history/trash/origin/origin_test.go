@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"dfs/fs/meta"
+	"dfs/net/procstat"
 )
 
 // trackerFixture is a machine on which the shell 1 has started all other processes. They work in one directory.
@@ -18,8 +19,9 @@ const shell, dir, file = 1, 5, 6
 
 func newTrackerFixture() *trackerFixture {
 	f := &trackerFixture{clock: time.Unix(1e9, 0)}
-	f.RemovalTracker = New(func() time.Time { f.advance(time.Microsecond); return f.clock }, func(id uint32) Process {
-		return Process{ID: id, Parent: min(id-1, shell)}
+	now := func() time.Time { f.advance(time.Microsecond); return f.clock }
+	f.RemovalTracker = New(now, func(id uint32) procstat.Process {
+		return procstat.Process{ID: id, Parent: min(id-1, shell)}
 	})
 	return f
 }

@@ -6,16 +6,10 @@ import (
 
 	"dfs/fs/meta"
 	"dfs/net/guest"
+	"dfs/net/procstat"
 )
 
-// Process describes a running program. Threads that the mount cannot see all count as the zero Process.
-type Process struct {
-	ID, Parent uint32
-	Name       string // of the thread
-	IsTrusted  bool   // its real user is root or the user of this process
-}
-
-// trackedProcess is what a RemovalTracker remembers of a Process.
+// trackedProcess is what a RemovalTracker remembers of a process.
 type trackedProcess struct {
 	id                      uint32
 	firstSeenAt, lastSeenAt time.Time // when it was seen
@@ -66,7 +60,7 @@ type openHandle struct {
 
 // cachedThread caches the process of a thread.
 type cachedThread struct {
-	Process
+	procstat.Process
 	readAt time.Time
 }
 
@@ -124,20 +118,20 @@ func (t *RemovalTracker) ServesGuest(thread uint32) bool {
 const lineageMax = 5
 
 // lineage returns a process and its ancestors.
-func (t *RemovalTracker) lineage(id uint32) (line []Process) {
-	for id != 0 && len(line) < lineageMax {
-		p := t.describe(id)
-		if p.ID == 0 {
+func (t *RemovalTracker) lineage(id uint32) (line []procstat.Process) {
+	for _, p := range procstat.Ancestry(id, t.describe) {
+		if p.ID != 0 {
+			line = append(line, p)
+		}
+		if len(line) == lineageMax {
 			break
 		}
-		line = append(line, p)
-		id = p.Parent
 	}
 	return line
 }
 
 // commonAncestor returns the position of the ancestor that has started two processes through the same programs, or 0.
-func commonAncestor(a, b []Process) int {
+func commonAncestor(a, b []procstat.Process) int {
 	for i := 1; i < min(len(a), len(b)) && a[i].Name == b[i].Name; i++ {
 		if a[i].ID == b[i].ID {
 			return i
