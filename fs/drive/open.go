@@ -21,12 +21,12 @@ import (
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
-	"dfs/fs/mount"
 	"dfs/fs/mount/echo"
 	"dfs/fs/vfs"
 	"dfs/fs/vfs/locking"
 	"dfs/net/clock"
 	"dfs/net/peer"
+	"dfs/net/procstat"
 )
 
 // MountDeps are the parts and settings of a peer that its Mount uses.
@@ -212,7 +212,7 @@ func (d *Mount) newFS() *vfs.FS {
 		MayReserve:    d.mayReserve,
 		MayLockDirs:   func() bool { return d.Store.Machine.Level() >= level.Cooperation },
 		DrainCloses:   d.Recalls.drainCloses,
-		Processes:     mount.ProcessInspector{Point: d.Config.Mount},
+		Processes:     procstat.Inspector{Point: d.Config.Mount},
 		DatabaseInUse: d.databaseEvents(),
 		LimitReached:  d.lockLimitEvents(),
 		FenceRefused:  d.fenceEvents(),

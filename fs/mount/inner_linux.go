@@ -1,14 +1,13 @@
 package mount
 
 import (
-	"io"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"time"
 
 	"dfs/net/mountinfo"
+	"dfs/net/procstat"
 )
 
 // NestedMountFinder finds the file systems that are mounted inside a drive, in the mount namespaces of all processes
@@ -61,35 +60,14 @@ func (f *NestedMountFinder) cachedSearch(costFactor, ageMin, ageMax time.Duratio
 }
 
 func (f *NestedMountFinder) search() NestedMounts {
-	processes, err := os.ReadDir("/proc")
+	pids, err := procstat.PIDs()
 
 	// If /proc cannot be read, the safe answer is that there is such a mount.
 	found := NestedMounts{Any: err != nil, Names: map[string]bool{}, Bound: map[string]bool{}}
-	seen := map[string]bool{}
-	for _, p := range processes {
-		if pid := p.Name(); '0' <= pid[0] && pid[0] <= '9' {
-			f.collect(&found, readTableIfNew(pid, seen))
-		}
+	for _, table := range procstat.MountTables(pids) {
+		f.collect(&found, table)
 	}
 	return found
-}
-
-// readTableIfNew returns the mounts of a process, unless it has ended or an earlier process had the same ones. The ID
-// of the first mount tells tables apart, because only root may ask for the namespaces of other users' processes.
-func readTableIfNew(pid string, seen map[string]bool) []mountinfo.Mount {
-	f, err := os.Open("/proc/" + pid + "/mountinfo")
-	if err != nil {
-		return nil
-	}
-	defer f.Close()
-	start := make([]byte, 32) // the kernel formats only the lines that are read
-	if _, err := io.ReadFull(f, start); err != nil || seen[string(start)] {
-		return nil
-	}
-	rest, err := io.ReadAll(f)
-	seen[string(start)] = err == nil
-	table, _ := mountinfo.Parse(string(start) + string(rest))
-	return table
 }
 
 // collect adds the mounts of one table that build on the drive.

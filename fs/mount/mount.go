@@ -48,6 +48,3 @@ func TopMountAt(point string) (*mountinfo.Mount, error) {
 	}
 	return top, nil
 }
-
-// ProcessInspector answers questions about the processes that use the mount at Point.
-type ProcessInspector struct{ Point string }

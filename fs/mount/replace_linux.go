@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/net/fault"
+	"dfs/net/procstat"
 )
 
 // moveBeneath is MOVE_MOUNT_BENEATH (Linux 6.5). The new mount goes under the topmost one instead of over it.
@@ -28,16 +29,11 @@ func IsDead(point, subtype string) (bool, error) {
 // FindDeadMount searches the mount namespaces of all processes that the caller may inspect for an IsDead mount of
 // source. It returns a process that has one, and the mount point as that process sees it.
 func FindDeadMount(source, subtype string) (pid int, point string, found bool) {
-	processes, _ := os.ReadDir("/proc") // without it, there is nothing to find
-	seen := map[string]bool{}
-	for _, p := range processes {
-		pid, err := strconv.Atoi(p.Name())
-		if err != nil {
-			continue
-		}
-		for _, m := range readTableIfNew(p.Name(), seen) {
-			if m.Type == "fuse."+subtype && m.Source == source && isDisconnected("/proc/"+p.Name()+"/root"+m.Point) {
-				return pid, m.Point, true
+	pids, _ := procstat.PIDs() // without /proc, there is nothing to find
+	for pid, table := range procstat.MountTables(pids) {
+		for _, m := range table {
+			if m.Type == "fuse."+subtype && m.Source == source && isDisconnected(procstat.Path(pid, "root"+m.Point)) {
+				return int(pid), m.Point, true
 			}
 		}
 	}

@@ -48,3 +48,6 @@ func ProcessOf(thread uint32) uint32 {
 	}
 	return cmp.Or(Describe(thread).ID, thread)
 }
+
+// Inspector answers questions about the processes that use the mount at Point.
+type Inspector struct{ Point string }

@@ -1,6 +1,8 @@
-// Package procstat reads /proc/PID/stat and /proc/PID/status of a process or thread. It is for the callers that need a
-// field which github.com/prometheus/procfs lacks, such as the exit code, the groups or the pending signals. On a system
-// without these files, Read fails and a Status is empty.
+// Package procstat reads /proc about other processes, above all about the callers of a mount: their ancestry, their
+// descriptors, locks and mappings, and the fields of stat and status that github.com/prometheus/procfs lacks.
+//
+// A process may have ended, or be hidden by a PID namespace or by permissions. On a system without /proc, all are
+// hidden. Each function says what it returns then.
 package procstat
 
 import (
@@ -45,9 +47,14 @@ type Stat struct {
 	ExitCode   uint64        // as waitpid(2) gives it
 }
 
+// Path returns the path of a file in the directory of a process or thread.
+func Path(pid uint32, name string) string {
+	return "/proc/" + strconv.FormatUint(uint64(pid), 10) + "/" + name
+}
+
 // Read returns the status of a process or thread. It blocks while that process is in execve.
 func Read(pid int) (Stat, error) {
-	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
+	text, err := os.ReadFile(Path(uint32(pid), "stat"))
 	if err != nil {
 		return Stat{}, err
 	}

@@ -11,7 +11,7 @@ import (
 type Status string
 
 // ReadStatus returns the status of a process or thread. Unlike Read, it never waits for that process.
-func ReadStatus(pid int) Status { return readStatusFile("/proc/" + strconv.Itoa(pid) + "/status") }
+func ReadStatus(pid int) Status { return readStatusFile(Path(uint32(pid), "status")) }
 
 // ReadOwnStatus returns the status of this process, also if /proc knows it by another number.
 func ReadOwnStatus() Status { return readStatusFile("/proc/self/status") }

@@ -2,7 +2,6 @@ package echo
 
 import (
 	"fmt"
-	"os"
 	"runtime"
 	"strconv"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/meta"
+	"dfs/net/procstat"
 )
 
 // FindWatches implements WatchedMount.Watches for the mount with the device "major:minor". It finds the watches of the
@@ -25,36 +25,17 @@ func FindWatches(device string) (map[meta.Ino]bool, time.Duration) {
 		return nil, 0
 	}
 
-	processes, _ := os.ReadDir("/proc")
-	for _, p := range processes {
-		if pid := p.Name(); '0' <= pid[0] && pid[0] <= '9' {
-			for _, fd := range inotifyFDs(pid) {
-				info, _ := os.ReadFile("/proc/" + pid + "/fdinfo/" + fd) // it may have been closed
+	pids, _ := procstat.PIDs()
+	for _, pid := range pids {
+		for fd, target := range procstat.Descriptors(pid) {
+			if target == "anon_inode:inotify" {
+				info, _ := procstat.ReadFDInfo(pid, fd) // it may have been closed
 				addWatchedInodes(inodes, string(info), major<<20|minor)
 			}
 		}
 	}
 	return inodes, threadTime() - began
 }
-
-// inotifyFDs returns the inotify descriptors of a process.
-func inotifyFDs(pid string) (instances []string) {
-	dir, err := os.Open("/proc/" + pid + "/fd")
-	if err != nil {
-		return nil
-	}
-	defer dir.Close()
-	fds, _ := dir.Readdirnames(-1)
-	target := make([]byte, 32)
-	for _, fd := range fds {
-		if n, err := unix.Readlinkat(int(dir.Fd()), fd, target); err == nil && string(target[:n]) == inotifyLinkTarget {
-			instances = append(instances, fd)
-		}
-	}
-	return instances
-}
-
-const inotifyLinkTarget = "anon_inode:inotify"
 
 // addWatchedInodes reads a proc_pid_fdinfo(5), whose lines begin like "inotify wd:2 ino:7ef82a sdev:800001 mask:".
 func addWatchedInodes(inodes map[meta.Ino]bool, info string, device uint64) {

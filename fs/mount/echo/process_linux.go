@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/net/fault"
+	"dfs/net/procstat"
 )
 
 const processName = "dfs-echo" // shown by ps
@@ -121,7 +122,7 @@ func (r *stepRequest) makeCall(fds []int) error {
 
 // CheckSupport returns an error if this machine cannot have events.
 func CheckSupport() error {
-	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) {
+	if !procstat.IsOurs() {
 		return fault.New("echo", fault.Unsupported, "/proc belongs to another namespace")
 	}
 	fd, err := unix.Openat2(unix.AT_FDCWD, "/", &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC})

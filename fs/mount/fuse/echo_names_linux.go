@@ -2,7 +2,6 @@ package fuse
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -46,8 +45,7 @@ func (r *rawFS) lookupName(ctx *requestCtx, name meta.NameInDir) (vfs.Entry, err
 			return e, nil
 		}
 
-		_, cwdErr := os.Readlink(fmt.Sprintf("/proc/%d/cwd", ctx.thread))
-		r.events.NoteDirLookup(name, ctx.thread, cwdErr != nil)
+		r.events.NoteDirLookup(name, ctx.thread, procstat.Cwd(ctx.thread) == "")
 		step := r.dirUsers.blockingStep.Load()
 		if step == nil || step.To.NameInDir != name {
 			return e, nil
@@ -103,8 +101,7 @@ func (r stepResponder) checkDirUnused() error {
 	}
 
 	for thread, at := range lookups.Recent {
-		if !clock.Sleep(r.ctx, time.Until(at.Add(enterDelayMax))) || isRunnable(thread) ||
-			r.hasCwdOf(fmt.Sprint(thread)) {
+		if !clock.Sleep(r.ctx, time.Until(at.Add(enterDelayMax))) || isRunnable(thread) || r.hasCwdOf(thread) {
 			return echo.Busy
 		}
 	}
@@ -121,29 +118,29 @@ func (r stepResponder) isDirInUse() bool {
 	return r.s.raw.dirUsers.hasOpen(r.Ino) || anyProcess(r.hasCwdOf)
 }
 
-func anyProcess(test func(pid string) bool) bool {
-	processes, err := os.ReadDir("/proc")
-	for _, p := range processes {
-		if pid := p.Name(); '0' <= pid[0] && pid[0] <= '9' && test(pid) {
+func anyProcess(test func(pid uint32) bool) bool {
+	pids, err := procstat.PIDs()
+	return slices.ContainsFunc(pids, test) || err != nil
+}
+
+func (r stepResponder) hasCwdOf(pid uint32) bool {
+	return r.linkLeadsInto(procstat.Path(pid, "cwd"), procstat.Cwd(pid))
+}
+
+func (r stepResponder) hasDescriptorOf(pid uint32) bool {
+	for fd, target := range procstat.Descriptors(pid) {
+		if r.linkLeadsInto(procstat.Path(pid, "fd/"+fd), target) {
 			return true
 		}
 	}
-	return err != nil
-}
-
-func (r stepResponder) hasCwdOf(pid string) bool { return r.linkLeadsInto("/proc/" + pid + "/cwd") }
-
-func (r stepResponder) hasDescriptorOf(pid string) bool {
-	dir := "/proc/" + pid + "/fd/"
-	fds, _ := os.ReadDir(dir) // the process may have ended
-	return slices.ContainsFunc(fds, func(fd os.DirEntry) bool { return r.linkLeadsInto(dir + fd.Name()) })
+	return false
 }
 
 // linkLeadsInto reports whether a link in /proc leads to the directory, or to one below it. From there, fchdir and ".."
 // enter it without a look-up. It sends no request to this mount, and compares the name first, to stay away from file
 // systems that may hang.
-func (r stepResponder) linkLeadsInto(link string) bool {
-	if path, _ := os.Readlink(link); !strings.Contains(path+"/", "/"+r.To.Name+"/") {
+func (r stepResponder) linkLeadsInto(link, target string) bool {
+	if !strings.Contains(target+"/", "/"+r.To.Name+"/") {
 		return false
 	}
 

@@ -2,10 +2,6 @@ package fuse
 
 import (
 	"maps"
-	"math"
-	"os"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +10,7 @@ import (
 
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/procstat"
 )
 
 // Two mounts may rename the same file to the same new name, as programs do to claim a job. Only one may succeed. But
@@ -154,34 +151,9 @@ var systemCallOf = readSystemCall
 
 // readSystemCall returns unknownCall if the daemon may not inspect the thread.
 func readSystemCall(thread uint32) systemCall {
-	for range 100 {
-		b, err := os.ReadFile("/proc/" + strconv.FormatUint(uint64(thread), 10) + "/syscall")
-		if err != nil {
-			return unknownCall
-		}
-		if !strings.HasPrefix(string(b), "running") {
-			return parseSystemCall(string(b))
-		}
-		// The thread has sent its request and is about to wait for the reply.
-		time.Sleep(20 * time.Microsecond)
-	}
-	return unknownCall
-}
-
-// parseSystemCall reads a proc_pid_syscall(5): the call's number, its arguments, the stack pointer and the program
-// counter.
-func parseSystemCall(line string) systemCall {
-	fields := strings.Fields(line)
-	if len(fields) < 3 {
-		return unknownCall
-	}
-	number, numberErr := strconv.Atoi(fields[0])
-	stack, stackErr := strconv.ParseUint(fields[len(fields)-2], 0, 64)
-
-	// Threads of the kernel, such as io_uring's, have no stack pointer. 32-bit programs use other call numbers.
-	isForeign := stack == 0 || (strconv.IntSize == 64 && stack <= math.MaxUint32)
+	number, known := procstat.SystemCall(thread)
 	switch {
-	case numberErr != nil || stackErr != nil || isForeign:
+	case !known:
 		return unknownCall
 	case number == unix.SYS_RENAMEAT || number == unix.SYS_RENAMEAT2 || number == sysRename:
 		return renameCall

@@ -363,21 +363,6 @@ func TestInnerMountSurvivesRenameAwayAndBack(t *testing.T) {
 	})
 }
 
-func TestSystemCallsOfOtherKindsOfThreadsAreUnknown(t *testing.T) {
-	const args = "0x1 0x2 0x3 0x4 0x5 0x6"
-	for line, want := range map[string]systemCall{
-		fmt.Sprint(unix.SYS_RENAMEAT2, " ", args, " 0x7ffd5e1c0a28 0x7f1c2a6e3b4d\n"): renameCall,
-		fmt.Sprint(unix.SYS_MKDIRAT, " ", args, " 0x7ffd5e1c0a28 0x7f1c2a6e3b4d\n"):   otherCall,
-		"38 " + args + " 0xffd3c1a8 0xf7f4b579\n":                                     unknownCall, // 32 bits
-		"426 " + args + " 0x0 0x0\n":                                                  unknownCall, // io_uring
-		"":                                                                            unknownCall,
-	} {
-		if got := parseSystemCall(line); got != want {
-			t.Errorf("%q: got %d, want %d", line, got, want)
-		}
-	}
-}
-
 // A look-up that overtakes the reply to an unlink gives the kernel the new link count, which it then lowers again.
 func TestLinkSucceedsAfterALookupHasOvertakenAnUnlink(t *testing.T) {
 	r := newRenameRig(t, true)

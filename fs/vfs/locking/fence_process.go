@@ -8,7 +8,7 @@ import (
 	"dfs/net/procstat"
 )
 
-// ProcessInspector answers questions about the processes of this machine. mount.ProcessInspector describes the methods.
+// ProcessInspector answers questions about the processes of this machine. procstat.Inspector describes the methods.
 type ProcessInspector interface {
 	HasOpen(thread uint32, ino uint64) (open, known bool)
 	HasFlock(process uint32, ino uint64) (locked, known bool)

@@ -1,4 +1,4 @@
-package mount
+package procstat
 
 import (
 	"fmt"
@@ -30,19 +30,19 @@ func TestInspectorFindsStartTimeAndInheritedFiles(t *testing.T) {
 	defer child.Process.Kill()
 	f.Close()
 
-	inspector := ProcessInspector{Point: "/proc"}
+	inspector := Inspector{Point: "/proc"}
 	childPID := uint32(child.Process.Pid)
 	if startTime := inspector.StartTime(childPID); startTime < before-10*time.Millisecond || startTime > clock.Boot() {
 		t.Errorf("it began at %v, not just after %v", startTime, before)
 	}
 
-	if text, _ := os.ReadFile("/proc/self/fdinfo/0"); infoField(text, "ino") == "" {
+	if info, _ := ReadFDInfo(uint32(os.Getpid()), "0"); info.Field("ino") == "" {
 		t.Skip("needs Linux 5.14")
 	}
 
 	inherited, _ := inspector.HasOpen(childPID, ino)
 	openInParent, known := inspector.HasOpen(uint32(os.Getpid()), ino)
-	onOtherMount, _ := ProcessInspector{Point: "/"}.HasOpen(childPID, ino)
+	onOtherMount, _ := Inspector{Point: "/"}.HasOpen(childPID, ino)
 	if !inherited || openInParent || !known || onOtherMount {
 		t.Errorf("inherited: %v, closed: %v (known: %v), on another mount: %v",
 			inherited, openInParent, known, onOtherMount)
@@ -76,7 +76,7 @@ func TestInspectorFindsOnlyExclusiveFlocks(t *testing.T) {
 		if err := syscall.Flock(int(dir.Fd()), tc.how); err != nil {
 			t.Fatal(err)
 		}
-		if got, known := (ProcessInspector{Point: tc.point}).HasFlock(tc.process, ino); got != tc.want || !known {
+		if got, known := (Inspector{Point: tc.point}).HasFlock(tc.process, ino); got != tc.want || !known {
 			t.Errorf("%s: got %v (known: %v), want %v", tc.name, got, known, tc.want)
 		}
 	}

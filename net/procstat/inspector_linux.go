@@ -1,47 +1,63 @@
-package mount
+package procstat
 
 import (
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"dfs/net/mountinfo"
-	"dfs/net/procstat"
 )
 
 // HasOpen reports whether a thread has a descriptor of an inode of the mount. That is not known before Linux 5.14, for
 // threads that the daemon may not inspect, and for descriptors of mounts that the thread no longer sees.
-func (p ProcessInspector) HasOpen(thread uint32, ino uint64) (open, known bool) {
-	dir := fmt.Sprintf("/proc/%d/", thread)
-	descriptors, err := os.ReadDir(dir + "fdinfo")
+func (p Inspector) HasOpen(thread uint32, ino uint64) (open, known bool) {
+	descriptors, err := os.ReadDir(Path(thread, "fdinfo"))
 	known = err == nil && len(descriptors) > 0
 
 	for _, d := range descriptors {
-		text, err := os.ReadFile(dir + "fdinfo/" + d.Name())
+		info, err := ReadFDInfo(thread, d.Name())
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 
-		switch infoField(text, "ino") {
+		switch info.Field("ino") {
 		case "":
 			return false, false
 		case strconv.FormatUint(ino, 10):
-			drive, _ := TopMountAt(p.Point)
-			table, _ := mountinfo.Read(dir + "mountinfo")
-			i := slices.IndexFunc(table, func(m mountinfo.Mount) bool { return m.ID == infoField(text, "mnt_id") })
-			if drive == nil || i < 0 {
+			drive, device := p.device(), deviceOf(thread, info)
+			if drive == "" || device == "" {
 				known = false
-			} else if table[i].Device == drive.Device {
+			} else if device == drive {
 				return true, true
 			}
 		}
 	}
 	return false, known
+}
+
+// device returns the device of the mount as "major:minor", or "" if nothing is mounted at Point.
+func (p Inspector) device() string {
+	table, _ := mountinfo.Read(mountinfo.Self)
+	point := filepath.Clean(p.Point)
+	if m := mountinfo.Containing(table, point); m.Point == point {
+		return m.Device
+	}
+	return ""
+}
+
+// deviceOf returns the device of a thread's descriptor, or "" if the thread no longer sees its mount.
+func deviceOf(thread uint32, info Status) string {
+	table, _ := mountinfo.Read(Path(thread, "mountinfo"))
+	if i := slices.IndexFunc(table, func(m mountinfo.Mount) bool { return m.ID == info.Field("mnt_id") }); i >= 0 {
+		return table[i].Device
+	}
+	return ""
 }
 
 // descriptorScanMax is the number of descriptors beyond which /proc/locks is faster to read than all of them.
@@ -50,9 +66,9 @@ const descriptorScanMax = 1000
 // HasFlock reports whether a descriptor of a process has an exclusive flock on an inode of the mount. It answers for
 // all processes together if process is 0, has very many descriptors, or hides them from the daemon. That is slower,
 // because the kernel waits for an RCU grace period before it lists all locks.
-func (p ProcessInspector) HasFlock(process uint32, ino uint64) (locked, known bool) {
+func (p Inspector) HasFlock(process uint32, ino uint64) (locked, known bool) {
 	sources := []string{"/proc/locks"}
-	dir := fmt.Sprintf("/proc/%d/fdinfo/", process)
+	dir := Path(process, "fdinfo/")
 	descriptors, err := os.ReadDir(dir)
 	if err == nil && len(descriptors) > 0 && len(descriptors) <= descriptorScanMax {
 		sources = nil
@@ -66,11 +82,11 @@ func (p ProcessInspector) HasFlock(process uint32, ino uint64) (locked, known bo
 		text, err := os.ReadFile(source)
 		known = known && (err == nil || errors.Is(err, fs.ErrNotExist)) // the descriptor may have been closed
 		if devices := flockedDevices(string(text), ino); len(devices) > 0 {
-			drive, _ := TopMountAt(p.Point)
-			if drive == nil {
+			drive := p.device()
+			if drive == "" {
 				return false, false
 			}
-			if slices.Contains(devices, drive.Device) {
+			if slices.Contains(devices, drive) {
 				return true, true
 			}
 		}
@@ -100,30 +116,19 @@ func flockedDevices(text string, ino uint64) (devices []string) {
 	return devices
 }
 
-// infoField returns a value of a proc_pid_fdinfo(5), or "".
-func infoField(text []byte, name string) string {
-	_, rest, _ := strings.Cut(string(text), "\n"+name+":\t")
-	value, _, _ := strings.Cut(rest, "\n")
-	return value
-}
-
 // StartTime returns the time of CLOCK_BOOTTIME at which a process began, rounded down, or 0. The kernel does not answer
 // while that process is in execve, which may wait for this daemon. So StartTime gives up after a second.
-func (ProcessInspector) StartTime(process uint32) time.Duration {
+func (Inspector) StartTime(process uint32) time.Duration {
 	answer := make(chan time.Duration, 1)
-	go func() { answer <- readStartTime(process) }()
+	go func() {
+		stat, _ := Read(int(process))
+		answer <- time.Duration(stat.StartTicks) * Tick
+	}()
+
 	select {
 	case at := <-answer:
 		return at
 	case <-time.After(time.Second):
 		return 0
 	}
-}
-
-func readStartTime(process uint32) time.Duration {
-	stat, err := procstat.Read(int(process))
-	if err != nil {
-		return 0
-	}
-	return time.Duration(stat.StartTicks) * procstat.Tick
 }
