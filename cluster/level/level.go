@@ -229,8 +229,8 @@ const (
 	//   - While snapshots exist, a deleted inode leaves a tombstone: meta.PruneHistory.Tombstones.
 	//   - The followers of a failed task are accepted as cancelled, and a retry revives them: plane.Revive,
 	//     plane.Task.Revivable and Retried. plane.Requeue accepts a redundant retry.
-	//   - A flock on a directory becomes a lock in the log and in the ledger: locking.Options.MayLockDirs.
-	//   - Job scripts find srun, and can have several tasks: runner.Job.Slurm. dfsctl checks this level.
+	//   - A flock on a directory becomes a lock in the log and in the ledger.
+	//   - Job scripts find srun, and can have several tasks: runner.Job.Slurm.
 	//   - Permits outlast a reload of the daemon: plane.RenewFor.
 	//   - A tree can have write-back caching: meta.SetWriteBack and message.RecallRequest.Tree. A late commit does not
 	//     yield to writes from before its mount acquired the file.
@@ -240,8 +240,8 @@ const (
 	// Level28 is the level of the next release.
 	Level28 uint32 = 28
 
-	Floor  = SafeDefaults // the level of the last release, and the lowest at which this program serves
-	Newest = Level28      // the highest level that this program understands
+	Floor  = Cooperation // the level of the last release, and the lowest at which this program serves
+	Newest = Level28     // the highest level that this program understands
 )
 
 // FormatLevelSource returns the level of the cluster as known to this peer. The level never goes down. state.Machine is

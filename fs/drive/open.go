@@ -14,7 +14,6 @@ import (
 	"dfs/cluster/events"
 	"dfs/cluster/identity"
 	"dfs/cluster/lease"
-	"dfs/cluster/level"
 	"dfs/cluster/member"
 	"dfs/cluster/roster"
 	"dfs/fs/coherence"
@@ -210,7 +209,6 @@ func (d *Mount) newFS() *vfs.FS {
 	opts.Locks = locking.Options{
 		History:       d.Store,
 		MayReserve:    d.mayReserve,
-		MayLockDirs:   func() bool { return d.Store.Machine.Level() >= level.Cooperation },
 		DrainCloses:   d.Recalls.drainCloses,
 		Processes:     procstat.Inspector{Point: d.Config.Mount},
 		DatabaseInUse: d.databaseEvents(),

@@ -1,6 +1,6 @@
 package ledger
 
-// Position is the kind of the record whose Count is the last log index that a daemon has applied. 0.11.0 writes none.
+// Position is the kind of the record whose Count is the last log index that a daemon has applied.
 const Position RecordKind = 60
 
 // Unacknowledged is the kind of a record for writes of other mounts that cached pages may still lack. They lie within

@@ -1,7 +1,6 @@
 package meta
 
 import (
-	"dfs/cluster/level"
 	"dfs/net/wire"
 )
 
@@ -22,7 +21,6 @@ func (SetWriteBack) kind() *opDescriptor { return setWriteBackOp }
 var setWriteBackOp = registerOp(opSpec[SetWriteBack]{
 	number:   194,
 	name:     "set write-back caching",
-	level:    level.Cooperation,
 	OpTraits: upkeepTraits,
 	sender:   users,
 	userMay:  func(a *opApplier, o SetWriteBack) (bool, error) { return a.isOwnedByNonRoot(o.Dir) },

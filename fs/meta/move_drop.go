@@ -1,7 +1,6 @@
 package meta
 
 import (
-	"dfs/cluster/level"
 	"dfs/net/wire"
 )
 
@@ -26,7 +25,6 @@ func (DropMoves) kind() *opDescriptor { return dropMovesOp }
 var dropMovesOp = registerOp(opSpec[DropMoves]{
 	number:   190,
 	name:     "drop move records",
-	level:    level.Cooperation,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *DropMoves) {

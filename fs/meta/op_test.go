@@ -125,7 +125,7 @@ func sampleOps() []Op {
 // releasedOps has the numbers of the ops in the last release.
 var releasedOps = []byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26,
 	27, 28, 29, 30, 31, 32, 60, 61, 62, 63, 65, 70, 71, 72, 75, 76, 80, 81, 90, 91, 92, 97, 105, 106, 107, 108, 115,
-	116, 117, 118, 119, 120, 121, 124, 125, 150, 151, 160, 165, 166, 170, 180}
+	116, 117, 118, 119, 120, 121, 124, 125, 150, 151, 160, 165, 166, 170, 180, 187, 190, 194}
 
 // A field that is missing in an op's codec would be lost on the way to the log.
 func TestOpsEncodeEveryField(t *testing.T) {

@@ -46,12 +46,6 @@ var pruneHistoryOp = registerOp(opSpec[PruneHistory]{
 	name:     "prune history",
 	OpTraits: upkeepTraits,
 	sender:   admins,
-	levelOf: func(o PruneHistory) uint32 {
-		if len(o.Tombstones) > 0 {
-			return level.Cooperation
-		}
-		return 0
-	},
 	fields: func(f *wire.FieldCodec, o *PruneHistory) {
 		wire.List(f, &o.Versions, pruneVersionsMax, func(k *[]byte) { wire.Bytes(f, k, kv.MaxKey/2) })
 		wire.List(f, &o.Shadows, pruneShadowsMax, func(m *ShadowMerge) {

@@ -1,8 +1,6 @@
 package meta
 
 import (
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/net/cluster"
 	"dfs/net/wire"
 )
@@ -39,7 +37,6 @@ func (MarkOpenDeleted) kind() *opDescriptor { return markOpenDeletedOp }
 var markOpenDeletedOp = registerOp(opSpec[MarkOpenDeleted]{
 	number:   187,
 	name:     "mark open deleted files",
-	level:    level.Cooperation,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *MarkOpenDeleted) {
@@ -123,10 +120,4 @@ func (v *StateView) OpenDeletedFiles() (files []OpenDeletedFile, err error) {
 		return true, err
 	})
 	return files, err
-}
-
-// CanMarkOpenDeleted reports whether the format level permits MarkOpenDeleted.
-func (v *StateView) CanMarkOpenDeleted() (bool, error) {
-	formatLevel, err := state.NewView(v.r).Level()
-	return formatLevel >= level.Cooperation, err
 }

@@ -74,10 +74,8 @@ func (f *FS) Applying(changes ...meta.Change) {
 	}
 }
 
-// mayBeRepeated reports whether an earlier daemon may have applied the entry at index. 0.11.0 leaves no position.
-func (f *FS) mayBeRepeated(index uint64) bool {
-	return index <= f.announced.position || (f.announced.position == 0 && isPending(f.inherited.openPagesDropped))
-}
+// mayBeRepeated reports whether an earlier daemon may have applied the entry at index.
+func (f *FS) mayBeRepeated(index uint64) bool { return index <= f.announced.position }
 
 // outdatePages tells the nodes which pages other mounts write to, and returns the files that have a node.
 func (f *FS) outdatePages(changes []meta.Change) (inos []meta.Ino) {

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"dfs/net/clock"
-	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/worker"
 )
@@ -278,14 +277,11 @@ func (s *sessionRenewer) renewAll(ctx context.Context) {
 	}
 }
 
-// renew renews some sessions. During a handover they last until the next daemon is due, if the format level allows it.
+// renew renews some sessions. During a handover they last until the next daemon is due.
 func (s *sessionRenewer) renew(ctx context.Context, ids []uint64) (plane.Result, error) {
 	op := plane.Renew{Sessions: ids}
 	if s.inHandover.Load() {
-		res, err := s.log.Propose(ctx, &plane.RenewFor{Renew: op, Time: int64(worker.HandoverMax + sessionTTL)})
-		if fault.KindOf(err) != fault.Unsupported {
-			return res, err
-		}
+		return s.log.Propose(ctx, &plane.RenewFor{Renew: op, Time: int64(worker.HandoverMax + sessionTTL)})
 	}
 	return s.log.Propose(ctx, &op)
 }

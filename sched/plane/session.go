@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
@@ -95,7 +94,6 @@ func (o *RenewFor) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &o.Time)
 }
 func (o *RenewFor) check() error { return checkTTL("session", o.Time) }
-func (*RenewFor) level() uint32  { return level.Cooperation }
 
 func (o *RenewFor) apply(m *stateMutator) (Result, error) {
 	return m.renewSessions(o.Sessions, o.Time), nil

@@ -19,8 +19,7 @@ type Revive struct{ IDs []uint64 }
 func (o *Revive) fields(f *wire.FieldCodec) {
 	wire.List(f, &o.IDs, idsPerOpMax, func(v *uint64) { wire.Uints(f, v) })
 }
-func (*Revive) check() error  { return nil }
-func (*Revive) level() uint32 { return level.Cooperation }
+func (*Revive) check() error { return nil }
 
 func (o *Revive) apply(m *stateMutator) (res Result, err error) {
 	obstacles := map[uint64]obstacle{}

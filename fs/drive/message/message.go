@@ -14,7 +14,7 @@ type RecallRequest struct {
 	PassOn  bool // the session belongs to another peer, which the sender cannot reach: forward the request
 	Closes  bool // only finish the closes of the file, and end no delegation
 	InUse   bool // instead of Ino, recall the files that are in use, and log all other changes
-	Tree    bool // recall the acquired inodes in and below the directory Ino; since level.Cooperation
+	Tree    bool // recall the acquired inodes in and below the directory Ino
 }
 
 // RecallReply is its answer.

@@ -57,9 +57,6 @@ func (m *OpenFileMarker) findChanges(ctx context.Context) (changes []meta.OpenMa
 		return nil, err
 	}
 	defer v.Close()
-	if ok, err := v.CanMarkOpenDeleted(); err != nil || !ok {
-		return nil, err
-	}
 	stored, err := v.OpenDeletedFiles()
 	if err != nil {
 		return nil, err

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 )
@@ -113,24 +112,22 @@ func TestMarksFollowReportsAndSessions(t *testing.T) {
 }
 
 func TestMarkerProposesOnlyLastingChanges(t *testing.T) {
-	for formatLevel, want := range map[uint32]uint64{level.SafeDefaults: 0, level.Cooperation: 1} {
-		drive := newDriveFixtureAtLevel(t, formatLevel)
-		drive.create(0, 0o644, "/temp", "/log")
-		reports, later := drive.openOn(0, "/temp"), drive.openOn(0, "/log")
-		drive.remove("/temp", "/log")
-		var uptime time.Duration
-		marker := drive.newMarker(&reports, &uptime)
-		before := drive.Index()
+	drive := newDriveFixture(t)
+	drive.create(0, 0o644, "/temp", "/log")
+	reports, later := drive.openOn(0, "/temp"), drive.openOn(0, "/log")
+	drive.remove("/temp", "/log")
+	var uptime time.Duration
+	marker := drive.newMarker(&reports, &uptime)
+	before := drive.Index()
 
-		for range 5 {
-			drive.must(marker.Step(t.Context()))
-			reports = later
-			uptime += markDelay
-		}
+	for range 5 {
+		drive.must(marker.Step(t.Context()))
+		reports = later
+		uptime += markDelay
+	}
 
-		if ops := drive.Index() - before; ops != want {
-			t.Errorf("%d ops at level %d, want %d", ops, formatLevel, want)
-		}
+	if ops := drive.Index() - before; ops != 1 {
+		t.Errorf("%d ops, want 1", ops)
 	}
 }
 

@@ -212,8 +212,8 @@ func TestOnlyUnchangedBackupInSameFolderIsVersion(t *testing.T) {
 		"chmod":               {"/p/x1", func(s *editorScenario) { s.chmod("/p/x1", 0o600) }, level.Newest, true},
 		"written":             {"/p/x1", func(s *editorScenario) { s.write("/p/x1", "other") }, level.Newest, false},
 		"written, with tilde": {"/p/x~", func(s *editorScenario) { s.write("/p/x~", "other") }, level.Newest, false},
-		"other folder":        {"/out/x1", func(*editorScenario) {}, level.Floor, false},
-		"last release":        {"/p/x1", func(*editorScenario) {}, level.Floor, true},
+		"other folder":        {"/out/x1", func(*editorScenario) {}, level.SafeDefaults, false},
+		"no move records":     {"/p/x1", func(*editorScenario) {}, level.SafeDefaults, true},
 		"old level":           {"/p/x1", func(*editorScenario) {}, level.WayBack - 1, false},
 		"old level, tilde":    {"/p/x~", func(*editorScenario) {}, level.WayBack - 1, true},
 	} {

@@ -191,7 +191,7 @@ func TestFolderThatWasRenewedBeforeTheTimeKeepsItsOwnVersions(t *testing.T) {
 		"created":         {"mv /res /res.old, new /res/", level.Newest, "/res/plot"},
 		"moved":           {"new /res.new/, swap /res", level.Newest, "/res/plot"},
 		"older and moved": {"mv /res /res.old, mv /spare /res", level.Newest, "/res/plot"},
-		"no record":       {"mv /res /res.old, new /res/", level.Floor, "/res/plot /res:moved"},
+		"no record":       {"mv /res /res.old, new /res/", level.SafeDefaults, "/res/plot /res:moved"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newScenarioAtLevel(t, c.format)

@@ -65,7 +65,7 @@ func TestWithoutARecordEachNameThatMayHaveChangedIsNamed(t *testing.T) {
 		{"then, new /w/site/sub/x", "/w/site/sub/f", ""},
 	} {
 		t.Run(c.script+": "+c.path, func(t *testing.T) {
-			s := newScenarioAtLevel(t, level.Floor)
+			s := newScenarioAtLevel(t, level.SafeDefaults)
 			s.createTree(siteTree)
 			restoreTime := s.runScript(c.script)
 

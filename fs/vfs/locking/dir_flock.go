@@ -102,9 +102,6 @@ func (m *Manager) checkDirFlock(ctx context.Context, dir meta.Ino) error {
 	if m.opts.Processes == nil || m.mount.Thread(ctx) == 0 {
 		return nil
 	}
-	if m.opts.MayLockDirs == nil || !m.opts.MayLockDirs() {
-		return nil
-	}
 
 	handles, unlock := m.openDirs.lock(dir)
 	defer unlock()

@@ -66,8 +66,6 @@ type Options struct {
 	FenceRefused func(p procstat.Process, locked meta.Ino)
 	// MayReserve reports whether the mount has a lease and may propose meta.SwapLocksForReservation. nil: never.
 	MayReserve func() bool
-	// MayLockDirs reports whether the format level permits cluster locks on directories. nil: never.
-	MayLockDirs func() bool
 	// DatabaseInUse is called when a lock of another mount keeps a program out of a mapped database, or out of a
 	// directory that both have locked with flock. nil: no calls.
 	DatabaseInUse func(ino meta.Ino, holder lock.Lock)
