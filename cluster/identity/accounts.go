@@ -58,6 +58,7 @@ func (a *AdmissionServer) awaitConsent(conn *tls.Conn) error {
 
 // errNotCompared ends a join in which the member has skipped JoinOptions.CheckAccounts. A member of 0.11.0 does that
 // when a join is repeated with a used-up token, although the joiner's ID mapping may have changed in between.
+// Such a member can still be asked, because machines also join below level.Floor.
 var errNotCompared = &joinRefusedError{
 	reason: fault.Quota,
 	text:   "the token is used up, so this machine's accounts cannot be compared with the drive's",

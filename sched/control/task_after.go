@@ -56,15 +56,6 @@ func (d *dependencyResolver) notes() (notes []string) {
 	return notes
 }
 
-// advise adds the next step to the error of a submission that follows an unsuccessful task. The op refuses it only
-// below level.Cooperation.
-func (d *dependencyResolver) advise(err error) error {
-	if d.failedID == 0 || fault.KindOf(err) != fault.Refused || fault.NextStep(err) != "" {
-		return err
-	}
-	return fault.Advise(err, "dfsctl task retry %s%d, and then the same command", d.retryFlag, d.failedID)
-}
-
 func (d *dependencyResolver) find(ctx context.Context, id string) (task plane.Task, err error) {
 	task, known := d.tasksByID[id]
 	if !known {

@@ -71,7 +71,7 @@ func (s *taskSubmitter) batch(ctx context.Context, batch Batch) (Submitted, erro
 		case len(group) > 1 && len(doc.IDs) == 0: // one refusal refuses the group, but the tasks before it must pass
 			groupMax = len(group) / 2
 		default:
-			return result, dependencies.advise(adviseOnSubmitted(err, result.IDs, nil))
+			return result, adviseOnSubmitted(err, result.IDs, nil)
 		}
 	}
 

@@ -43,7 +43,7 @@ type Retried struct {
 
 	// State is set if the task needed no retry.
 	State string `json:"state,omitempty"`
-	// CanRevive is always true, except in the answers of release 0.11.0, which lacks "task/revive".
+	// CanRevive is always true. It stays because dfsctl 0.12.0 revives followers only if it is set.
 	CanRevive bool `json:"can_revive,omitempty"`
 }
 

@@ -63,7 +63,7 @@ func (s *taskSubmitter) submitWith(ctx context.Context, req TaskAsk, languages *
 		doc.Notes = dependencies.notes()
 		doc.Unfit = unfit.note()
 	}
-	return doc, dependencies.advise(err)
+	return doc, err
 }
 
 // buildSubmitOp builds the Submit op for one task or for an array of tasks, and checks that the op is valid.

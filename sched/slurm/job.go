@@ -71,23 +71,6 @@ func (j *Job) ignore(option string) {
 	}
 }
 
-// RefusalsOfOldPeers returns the lines that a peer below level.Cooperation would run wrongly. job is the result of
-// s.Job. lacksSubmitDir says that the task cannot see the directory of its submission.
-func (s *Script) RefusalsOfOldPeers(job Job, lacksSubmitDir bool) (refusals []*Error) {
-	for _, o := range s.options {
-		if slices.Contains([]string{"ntasks", "ntasks-per-node", "tasks-per-node"}, o.name) && job.TaskCount() > 1 {
-			refusals = append(refusals, &Error{o.line, "older peers run only jobs of one task"})
-		}
-	}
-	if line, ok := s.findCode(srunCommand); ok {
-		refusals = append(refusals, &Error{line, "older peers have no srun"})
-	}
-	if line, ok := s.findCode(submitDirUse); ok && lacksSubmitDir {
-		refusals = append(refusals, &Error{line, "the task cannot see the current directory"})
-	}
-	return refusals
-}
-
 // rule says how to read an option.
 type rule struct {
 	isSwitch bool                           // it takes no value, or one only after "="

@@ -221,25 +221,13 @@ func (s *Script) Find(name string) (line Line, ok bool) {
 	return Line{}, false
 }
 
-var (
-	srunCommand   = regexp.MustCompile(`^((\S*/)?time\s+(-\w\s+)?|exec\s+|\w+=[^\s"']*\s+)*srun($|\s+[^\s=(])`)
-	moduleCommand = regexp.MustCompile(`(^|[;&|]\s*)(module|ml)\s+[\w-]`)
-	newerVariable = regexp.MustCompile(`\bSLURM(D_NODENAME|_(SUBMIT_HOST|(JOB_)?NODELIST|TOPOLOGY_\w+|NODE_ALIASES|` +
-		`CLUSTER_NAME|JOB_PARTITION|JOB_NUM_NODES|NNODES|TASKS_PER_NODE|(NODE|PROC|LOCAL)ID|GTIDS|PRIO_PROCESS|` +
-		`MEM_PER_NODE|RESTART_COUNT|TASK_PID))\b`)
-	submitDirUse = regexp.MustCompile(`\b` + SubmitDirVariable + `\b`)
-)
+var moduleCommand = regexp.MustCompile(`(^|[;&|]\s*)(module|ml)\s+[\w-]`)
 
-func (s *Script) findCode(pattern *regexp.Regexp) (line Line, ok bool) {
-	i := slices.IndexFunc(s.code, func(line Line) bool { return pattern.MatchString(line.Text) })
+// FindModule returns the first line that uses the command "module", with which computing centres offer programs.
+func (s *Script) FindModule() (line Line, ok bool) {
+	i := slices.IndexFunc(s.code, func(line Line) bool { return moduleCommand.MatchString(line.Text) })
 	if i < 0 {
 		return Line{}, false
 	}
 	return s.code[i], true
 }
-
-// FindModule returns the first line that uses the command "module", with which computing centres offer programs.
-func (s *Script) FindModule() (line Line, ok bool) { return s.findCode(moduleCommand) }
-
-// FindNewerVariable returns the first line that uses a variable which a peer below level.Cooperation does not set.
-func (s *Script) FindNewerVariable() (line Line, ok bool) { return s.findCode(newerVariable) }

@@ -3,7 +3,6 @@ package slurm
 import (
 	"errors"
 	"reflect"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -138,34 +137,6 @@ func TestDroppedOptionIsNotChecked(t *testing.T) {
 
 	if job, err := script.Job(); err != nil || !reflect.DeepEqual(job, Job{CPUs: 2}) {
 		t.Errorf("got %+v, %v", job, err)
-	}
-}
-
-func TestOldPeersGetNeitherStepsNorSeveralTasks(t *testing.T) {
-	for text, want := range map[string]int{
-		"#SBATCH -n 1\ncd $SLURM_SUBMIT_DIR\n":      0,
-		"#SBATCH -n 1\ntime srun a\n":               1,
-		"#SBATCH --ntasks-per-node=2\nsrun -n1 a\n": 2,
-	} {
-		script := Parse(text)
-		job, err := script.Job()
-
-		if got := script.RefusalsOfOldPeers(job, false); err != nil || len(got) != want {
-			t.Errorf("%q: got %v, %v; want %d refusals", text, got, err, want)
-		}
-	}
-}
-
-func TestNewerVariablesAreFound(t *testing.T) {
-	ofOldPeers := regexp.MustCompile(`^SLURM_(JOB_?ID|.*CPUS.*)$`)
-	for _, variable := range (Attempt{Memory: 1, Restarts: 1}).Variables() {
-		name, _, _ := strings.Cut(variable, "=")
-
-		_, found := Parse("#SBATCH -n 1\necho $" + name).FindNewerVariable()
-
-		if found == ofOldPeers.MatchString(name) {
-			t.Errorf("%s counts as newer: %v", name, found)
-		}
 	}
 }
 

@@ -269,14 +269,12 @@ func (w *Worker) logWriteBack(ctx context.Context, startedAt time.Duration) erro
 		cancel()
 
 		switch fault.KindOf(err) {
-		case fault.Conflict:
-			return err
 		case fault.Busy, fault.Unreachable, fault.Timeout, fault.Canceled:
 			if !clock.Sleep(ctx, retryDelay) {
 				return err
 			}
-		default: // 0.11.0 does not know the request, and has no such trees
-			return nil
+		default:
+			return err
 		}
 	}
 	return nil

@@ -65,8 +65,6 @@ type requestBuilder struct {
 	references map[string][]byte             // to large modules
 	scripts    map[[2]string]control.TaskAsk // the result of setScriptPath, by file and working directory
 	printed    map[string]bool               // notes and warnings
-
-	formatLevel uint32 // of the cluster; 0: not asked yet
 }
 
 func (x *SubcommandFactory) newRequestBuilder(c *cobra.Command, isDetached bool) *requestBuilder {
@@ -96,7 +94,7 @@ func (b *requestBuilder) build(drafts ...*taskDraft) error {
 	keepSharedLogs(drafts)
 
 	b.choosePeerByPrograms(drafts)
-	if err := forEachDraft(drafts, b.locateProgram, b.checkPaths, b.checkSlurmLevel); err != nil {
+	if err := forEachDraft(drafts, b.locateProgram, b.checkPaths); err != nil {
 		return err
 	}
 

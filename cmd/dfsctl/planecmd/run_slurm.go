@@ -24,8 +24,6 @@ type jobScript struct {
 	slurm.Job        // without the options that flags overrule
 	file      string // as it was typed
 	word      int    // index of file in the command line; -1: the script is the task's program
-
-	lacksSubmitDir bool // the task cannot see the current directory
 }
 
 const changeLineHint = "change the script's #SBATCH lines, or overrule them with flags"

@@ -73,7 +73,6 @@ func (b *requestBuilder) setSubmitDir(d *taskDraft) error {
 	dir := pathInTask(here.Mount, here.Dir)
 
 	if here.Dir == "" {
-		d.jobScript.lacksSubmitDir = true
 		b.note("the task cannot see the current directory, so its SLURM_SUBMIT_DIR does not exist")
 		dir, _ = os.Getwd() // a cd then fails, where an empty name would lead to the home
 	}

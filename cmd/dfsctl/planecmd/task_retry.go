@@ -64,10 +64,8 @@ func retryTask(c *cobra.Command, req control.TaskRetry) (err error) {
 		return err
 	}
 
-	if doc.CanRevive {
-		doc.CanRevive = false // it is no part of the result
-		doc.Revived, err = reviveFollowers(c, []string{doc.Name})
-	}
+	doc.CanRevive = false // it is no part of the result
+	doc.Revived, err = reviveFollowers(c, []string{doc.Name})
 	return cmp.Or(err, cli.PrintResult(c, doc, func(w io.Writer) {
 		fmt.Fprintf(w, "%s is %s\n", doc.Name, cmp.Or(doc.State, "pending"))
 		printRevived(w, doc.Revived)
@@ -136,7 +134,6 @@ func retryBatch(c *cobra.Command, batch control.Siblings) error {
 		Revived []string `json:"revived,omitempty"`
 	}{Submitted: control.Submitted{Schema: control.Schema, IDs: []string{}}}
 	hasFlags := req != control.TaskRetry{}
-	canRevive := false
 	refused := 0
 	var stoppedBy error
 	for _, t := range batch.Tasks {
@@ -161,7 +158,6 @@ func retryBatch(c *cobra.Command, batch control.Siblings) error {
 		switch err := client.Ask(c.Context(), "task/retry", req, &retried); {
 		case retried.State != "", !hasEnded && fault.KindOf(err) == fault.Conflict: // it needs no retry
 		case err == nil:
-			canRevive = retried.CanRevive
 			doc.Unfit = cmp.Or(doc.Unfit, retried.Unfit)
 			doc.IDs = append(doc.IDs, t.ID)
 		case fault.KindOf(err) == fault.Refused:
@@ -179,7 +175,7 @@ func retryBatch(c *cobra.Command, batch control.Siblings) error {
 		return cli.Hint(fault.New("task retry", fault.Conflict, "the batch was already revived, without these flags"),
 			"dfsctl task cancel --batch %s, and then the same command", batch.Tasks[0].ID)
 	}
-	if canRevive {
+	if len(doc.IDs) > 0 {
 		doc.Revived, err = reviveFollowers(c, doc.IDs)
 		stoppedBy = cmp.Or(stoppedBy, err)
 	}

@@ -39,7 +39,7 @@ type savedWebDAVSettings struct {
 	Certificate    admin.Path `json:"certificate,omitempty"` // its file
 	OwnCertificate bool       `json:"own_certificate,omitempty"`
 	LinkPasswords  bool       `json:"link_passwords"` // always true; a released field
-	BoundLogins    bool       `json:"bound_logins"`   // always true; dfsctl of 0.11.0 asks for it
+	BoundLogins    bool       `json:"bound_logins"`   // always true; a released field
 }
 
 func (s *webdavServer) savedSettings(port string) savedWebDAVSettings {

@@ -42,7 +42,7 @@ type reloadCompatibilityQuery struct {
 type reloadVerdict struct {
 	Refusal, Next string
 	Restart       bool   // the settings are valid, but need a restart
-	Level         uint32 // the newest format level of the installed program; 0.11.0 names none
+	Level         uint32 // the newest format level of the installed program; 0 if it is too old to name one
 }
 
 // check asks the installed program whether it could continue this peer.
@@ -63,11 +63,9 @@ func (r *reloader) check(ctx context.Context) error {
 	cmd.Stdin = bytes.NewReader(question)
 	answer, err := cmd.Output()
 
-	verdict := reloadVerdict{Level: level.SafeDefaults}
-	switch {
-	case cmd.ProcessState.ExitCode() == cli.Usage:
-		verdict.Level = level.First // it lacks the command
-	case err != nil || json.Unmarshal(answer, &verdict) != nil:
+	var verdict reloadVerdict
+	lacksCommand := cmd.ProcessState.ExitCode() == cli.Usage
+	if !lacksCommand && (err != nil || json.Unmarshal(answer, &verdict) != nil) {
 		return cli.Hint(fault.New("reload", fault.Other, "%s does not work (%v)", r.program(), err),
 			"install dfs again")
 	}

@@ -134,7 +134,7 @@ func (p TaskPolicy) Apply(ctx context.Context, data string, change peerconf.Sett
 	return resume, nil
 }
 
-// keepsTasks asks `dfsd up` for its plan. Version 0.11.0 has none, and keeps tasks only for a change of their limits.
+// keepsTasks asks `dfsd up` for its plan. A change of only the task limits needs no reload.
 func keepsTasks(ctx context.Context, data string, change peerconf.SettingsChange) bool {
 	names := change.Names()
 	if len(names) > 0 && !slices.ContainsFunc(names, func(name string) bool { return !peerconf.IsTaskLimit(name) }) {
@@ -150,9 +150,6 @@ func keepsTasks(ctx context.Context, data string, change peerconf.SettingsChange
 // awaitJobs returns when the peer in data runs no tasks. The package's script looks for the words "would restart" in
 // its refusal.
 func (p TaskPolicy) awaitJobs(ctx context.Context, data string) error {
-	// The sidecar of version 0.11.0 lacks this verb, and its pause also keeps children out.
-	pauseBlocksChildren := tellSidecar(ctx, data, worker.ResumeTakingVerb) != nil
-
 	announced := false
 	for wasIdle := false; ; {
 		jobs, err := pauseTaking(ctx, data)
@@ -176,26 +173,6 @@ func (p TaskPolicy) awaitJobs(ctx context.Context, data string) error {
 			announced = true
 		}
 		wasIdle = len(jobs) == 0
-		for clock.Sleep(ctx, jobPollInterval) && pauseBlocksChildren && hasReadyChild(ctx, data, jobs) {
-			// The pause ends by itself meanwhile, or else a job might wait for that child forever.
-		}
+		clock.Sleep(ctx, jobPollInterval)
 	}
-}
-
-// hasReadyChild reports whether one of jobs has spawned a task that waits for a peer.
-func hasReadyChild(ctx context.Context, data string, jobs []string) bool {
-	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
-	defer cancel()
-	var list control.ProcessList
-	if control.NewClient(data).Ask(ctx, "proc/list", struct{}{}, &list) != nil {
-		return false
-	}
-
-	isJob := map[uint64]bool{}
-	for _, p := range list.Processes {
-		isJob[p.PID] = slices.ContainsFunc(jobs, func(job string) bool { return strings.HasPrefix(job, p.Task+" (") })
-	}
-	return slices.ContainsFunc(list.Processes, func(p control.ProcessInfo) bool {
-		return isJob[p.Parent] && p.State == "READY" && !p.Stopped
-	})
 }
