@@ -52,8 +52,15 @@ type logLag struct {
 	checkedAt time.Time
 }
 
-// SecureNames is the last step of an fsync. It returns when the entries up to index are in as many logs as the layout w
-// needs. Like the sync of the bytes, it does without peers that are away, stalled or far.
+// HasOneVoter implements vfs.Options.HasOneVoter. While the voters change, the old ones may be a single peer.
+func (l *LogReplicaWaiter) HasOneVoter() bool {
+	status := l.Log.Status()
+	return len(status.Voters) == 1 || status.Joint
+}
+
+// SecureNames is the last step of an fsync, and with one voter of a write-through close. It returns when the entries up
+// to index are in as many logs as the layout w needs. Like the sync of the bytes, it does without peers that are away,
+// stalled or far.
 func (l *LogReplicaWaiter) SecureNames(ctx context.Context, index uint64, w placement.Layout) error {
 	j := placement.RedundancyCheckerFor(l.Members()).WithAbsent()
 	_, err := l.await(ctx, index, j.FarMembers(), func(logs []cluster.PeerID) bool { return j.IsMetadataSafe(w, logs) })

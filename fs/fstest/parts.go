@@ -45,6 +45,9 @@ func addLog(opts *vfs.Options, s meta.Store) {
 	if opts.SecureNames == nil {
 		opts.SecureNames = func(context.Context, uint64, placement.Layout) error { return nil }
 	}
+	if opts.HasOneVoter == nil {
+		opts.HasOneVoter = func() bool { return false }
+	}
 	if opts.Carrier == nil {
 		opts.Carrier = decliningCarrier{}
 	}

@@ -373,6 +373,7 @@ func (f *FS) truncate(
 
 	n.file.Observe(res.Inode, writeback.Writers{})
 	n.file.Truncated(event, *s, cutTail)
+	n.changes.made.Add(1)
 	s.Mask = 0
 	return res.Index, nil
 }

@@ -70,6 +70,7 @@ func (f *FS) CopyRange(
 		f.opts.Log.Debug("a copy ended early", "ino", dst.node.ino, "bytes", n, "err", err)
 	}
 
+	dst.node.changes.made.Add(1) // shared blocks bypass the buffer
 	if dst.mode.Sync {
 		if err := f.Fsync(ctx, to); err != nil {
 			return 0, err

@@ -79,6 +79,7 @@ func (f *FS) Fallocate(
 	if err == nil && mode != Punch {
 		err = f.growFile(ctx, h, off+size, keepSize)
 	}
+	n.changes.made.Add(1) // a hole bypasses the buffer
 	if err == nil && h.mode.Sync {
 		err = f.Fsync(ctx, id)
 	}

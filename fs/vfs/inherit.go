@@ -140,6 +140,9 @@ func (f *FS) inheritHandle(r *ledger.Record, e ledger.RecordContent) {
 	h.node.addHandle(h)
 	f.losses.Open(&h.lossErrors, r, e)
 	h.locks.Overwrites.Store(h.mode.Write)
+	if h.mode.Write {
+		h.node.changes.made.Add(1) // the last daemon may have committed changes
+	}
 }
 
 // inheritFile takes over the record r of a written file. A spooled file waits for Resume, and the record of a file that

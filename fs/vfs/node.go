@@ -34,6 +34,7 @@ type node struct {
 	loggedLayout atomic.Pointer[placement.Layout] // layout of the last bytes that travelled in the log; nil: none did
 	lastName     atomic.Pointer[lastKnownName]    // nil if it is unknown, or if this mount has removed the file
 	fsyncs       fsyncGroup
+	changes      dataChanges
 	openCount    atomic.Int32 // number of handles
 
 	creatorHasOpen atomic.Bool // this mount has created the file, and no handle of it was closed since

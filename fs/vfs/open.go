@@ -245,6 +245,7 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 	}
 
 	n := h.node
+	changesMade := n.changes.made.Load()
 	if h.mode.Write {
 		n.creatorHasOpen.Store(false)
 	}
@@ -285,6 +286,9 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		if err = f.flushNode(ctx, n, flushOptions{awaited: true}); err == nil && !clean && h.mode.Write {
 			err = f.locks.CheckAck(ctx, &h.locks)
 		}
+		if err == nil {
+			err = f.secureClose(ctx, h, changesMade)
+		}
 		return report(err)
 	}
 
@@ -295,6 +299,9 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 	err = f.flushNode(ctx, n, flushOptions{awaited: true, endDelegation: true})
 	if err == nil && f.delegations != nil && n.wasEdited() && f.delegations.Delegated(n.ino) {
 		err = f.awaitLogged(ctx, h) // a background flush has taken the last bytes, and only queued its commit
+	}
+	if err == nil {
+		err = f.secureClose(ctx, h, changesMade)
 	}
 	return report(err)
 }
@@ -329,15 +336,13 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 		defer f.delegations.BeginFsync()()
 	}
 
+	changesMade := h.node.changes.made.Load()
 	err = f.syncNode(ctx, h.node)
 	if err == nil && f.delegations != nil {
 		err = f.delegations.WaitLogged(ctx)
 	}
 	if err == nil {
-		err = f.secureLogged(ctx, h.node)
-	}
-	if err == nil {
-		err = f.secureNames(ctx, h.node.ino)
+		err = f.secureChanges(ctx, h.node, changesMade)
 	}
 	if err == nil {
 		err = f.locks.CheckAck(ctx, &h.locks)

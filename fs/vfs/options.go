@@ -43,6 +43,8 @@ type Options struct {
 	CatchUp func(context.Context) error
 	// SecureNames returns when the log up to index is on as many peers as an fsync needs for a layout.
 	SecureNames func(ctx context.Context, index uint64, w placement.Layout) error
+	// HasOneVoter reports whether a commit may be on the disk of only one voter. Closes then call SecureNames too.
+	HasOneVoter func() bool
 	// Recall asks the mount with the given session to flush ino and to give up its delegation. That mount calls
 	// AnswerRecall.
 	Recall func(ctx context.Context, session uint64, ino meta.Ino) error
@@ -140,6 +142,7 @@ func (opts *Options) missingParts() (names []string) {
 		"Applied":      opts.Applied != nil,
 		"Barrier":      opts.Barrier != nil,
 		"CatchUp":      opts.CatchUp != nil,
+		"HasOneVoter":  opts.HasOneVoter != nil,
 		"SecureNames":  opts.SecureNames != nil,
 		"Recall":       opts.Recall != nil,
 		"CutOff":       opts.CutOff != nil,

@@ -259,6 +259,7 @@ func (f *FS) modifyFile(ctx context.Context, h *openHandle, fn func(writeback.Ev
 		}
 		f.unlockNode(n)
 		if done {
+			n.changes.made.Add(1)
 			return nil
 		}
 

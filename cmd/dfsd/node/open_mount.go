@@ -58,6 +58,7 @@ func (n *Node) openMount() (err error) {
 		FragmentsMax: rewrite.FragmentsMax,
 		Inline:       member.InlinePolicy(n.keys, n.state.Disk.Encrypted),
 		SecureNames:  n.logWaiter.SecureNames,
+		HasOneVoter:  n.logWaiter.HasOneVoter,
 		CheckLayout:  driveadmin.LayoutLimit{Roster: n.roster, Users: n.cfg.IDs.Users}.CheckAttribute,
 		LayoutSet:    n.AdminAuditLogger.RecordLayoutSet,
 	})
