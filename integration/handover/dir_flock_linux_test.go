@@ -212,6 +212,105 @@ func TestDirectoryFlockRefusesOnlyOtherLockers(t *testing.T) {
 	})
 }
 
+// heirScript adds heirs of a locked directory to the program of startDirLocker.
+const heirScript = `
+import socket
+
+def leave_to_heir(last_command):
+    """Runs a script that locks the directory, writes there, starts a shell in the background, and exits."""
+    global heir
+    os.close(d)
+    script = 'exec 8<&0 9<"$0"; flock 9; echo >"$0/a"; %s; sh -s "$0" <&8 &' % last_command
+    heir = subprocess.Popen(["sh", "-ec", script, path], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    return heir.wait()
+
+def tell_heir(command):
+    print(command + "; echo $?", file=heir.stdin, flush=True)
+    return heir.stdout.readline().strip()
+
+def hide_descriptor():
+    """Leaves d in a socket's queue, where no fdinfo shows it."""
+    global queue
+    queue = socket.socketpair()
+    socket.send_fds(queue[0], [b"x"], [d])
+    os.close(d)
+`
+
+func TestDirectoryFlockEndsOnlyOnProof(t *testing.T) {
+	a, b := startTwoMachines(t)
+	run := func(name string, test func(t *testing.T, here, there *harness.Python)) {
+		t.Run(name, func(t *testing.T) {
+			harness.Shell(t, a.Mount, `mkdir "$0"`, name)
+			here := startDirLocker(t, a.Path(name))
+			here.Must(t, heirScript)
+			test(t, here, startDirLocker(t, b.Path(name)))
+		})
+	}
+
+	run("unlocked before the heir starts", func(t *testing.T, here, there *harness.Python) {
+		here.Want(t, `leave_to_heir("flock -u 9")`, "0")
+
+		there.Must(t, `lock(); write("b")`)
+		here.Want(t, `tell_heir('flock 9; touch "$1/c" 2>/dev/null')`, "1")
+	})
+	run("heir keeps the lock", func(t *testing.T, here, there *harness.Python) {
+		here.Want(t, `leave_to_heir("true")`, "0")
+		there.Want(t, `lock(); write("b")`, "EAGAIN")
+
+		here.Want(t, `tell_heir("flock -u 9")`, "0")
+		there.Must(t, `write("b")`)
+	})
+	run("heir opens the directory again", func(t *testing.T, here, there *harness.Python) {
+		here.Want(t, `leave_to_heir("true"), tell_heir('exec 7<"$1"')`, "(0, '0')")
+		there.Want(t, `lock(); write("b")`, "EAGAIN")
+
+		here.Want(t, `tell_heir("flock -u 9")`, "0")
+		there.Must(t, `write("b")`)
+	})
+	run("other descriptors prove nothing", func(t *testing.T, here, there *harness.Python) {
+		here.Must(t, `subprocess.run(["flock", str(d)], pass_fds=[d], check=True); write("a"); hide_descriptor()`)
+		there.Want(t, `lock(); write("b")`, "EAGAIN")
+
+		here.Must(t, `os.dup(os.open(path, os.O_RDONLY)); os.open(path, os.O_PATH)`)
+		there.Want(t, `write("b")`, "EAGAIN")
+
+		here.Must(t, `d = socket.recv_fds(queue[1], 1, 1)[1][0]; unlock()`)
+		there.Must(t, `write("b")`)
+	})
+	run("only the table of locks shows the unlock", func(t *testing.T, here, there *harness.Python) {
+		want := "EAGAIN"
+		if namespace, _ := os.Readlink("/proc/self/ns/pid"); namespace == "pid:[4026531836]" { // the initial one
+			want = "None"
+		}
+
+		here.Must(t, `lock(); write("a"); unlock(); hide_descriptor()`)
+
+		there.Want(t, `lock(); write("b")`, want)
+	})
+}
+
+// In a container, /proc/locks omits the locks that flock(1) has taken for a script.
+func TestDirectoryFlockEndsOnlyOnProofInAContainer(t *testing.T) {
+	testenv.NeedAll(t, "it builds the programs, and starts a cluster")
+	testenv.Need(t, testenv.Mounts)
+	harness.NeedFUSE(t)
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	const test = "TestDirectoryFlockEndsOnlyOnProof"
+	cmd := exec.CommandContext(t.Context(), harness.NeedProgram(t, "unshare", "util-linux"),
+		"--pid", "--mount-proc", "--kill-child", "sh", "-c", `"$@"; exit`, "init", // the shell collects orphans
+		self, "-test.v", "-test.timeout=5m", "-test.run=^"+test+"$")
+	cmd.Env = append(os.Environ(), "DFS_PROGRAMS="+harness.Program(""))
+	out, err := cmd.CombinedOutput()
+
+	if err != nil || !strings.Contains(string(out), "--- PASS: "+test+" ") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
 func TestDirectoryFlockFencesHolderThatSleptTooLong(t *testing.T) {
 	server, laptop := startTwoMachines(t)
 	harness.Shell(t, server.Mount, "mkdir taken untouched")

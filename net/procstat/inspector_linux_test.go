@@ -76,8 +76,8 @@ func TestInspectorFindsOnlyExclusiveFlocks(t *testing.T) {
 		if err := syscall.Flock(int(dir.Fd()), tc.how); err != nil {
 			t.Fatal(err)
 		}
-		if got, known := (Inspector{Point: tc.point}).HasFlock(tc.process, ino); got != tc.want || !known {
-			t.Errorf("%s: got %v (known: %v), want %v", tc.name, got, known, tc.want)
+		if got := (Inspector{Point: tc.point}).HasFlock(tc.process, ino); got != tc.want {
+			t.Errorf("%s: got %v, want %v", tc.name, got, tc.want)
 		}
 	}
 }

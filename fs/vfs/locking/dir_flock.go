@@ -81,6 +81,16 @@ func (t *openDirTable) isEmpty() bool {
 	return len(t.byIno) == 0
 }
 
+// handleCount returns the number of handles of a directory. It cannot fall while the directory's changeMu is held.
+func (t *openDirTable) handleCount(ino meta.Ino) int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if dir := t.byIno[ino]; dir != nil {
+		return len(dir.handles)
+	}
+	return 0
+}
+
 // lock takes the changeMu of a directory, and returns its handles. It returns none if the directory is not open.
 func (t *openDirTable) lock(ino meta.Ino) (handles map[Handle]*dirHandle, unlock func()) {
 	t.mu.Lock()
@@ -145,7 +155,7 @@ func (m *Manager) findLocker(h *dirHandle, writer uint32) uint32 {
 		suspects = []uint32{h.Opener, writer}
 	}
 	for _, process := range suspects {
-		if locked, _ := m.opts.Processes.HasFlock(process, uint64(h.Ino)); locked {
+		if m.opts.Processes.HasFlock(process, uint64(h.Ino)) {
 			return process
 		}
 	}
@@ -183,16 +193,13 @@ func (m *Manager) endUnusedClusterLock(ino meta.Ino) {
 	_, holding := m.clusterLockOf(ino)
 	maps.DeleteFunc(handles, func(id Handle, _ *dirHandle) bool { return !slices.Contains(holding, id) })
 
-	mayBeLockedBy := func(process uint32) bool {
-		locked, known := m.opts.Processes.HasFlock(process, uint64(ino))
-		return locked || !known
-	}
-	for _, h := range handles {
-		if h.openerIsGone() || mayBeLockedBy(h.Opener) {
+	for _, h := range handles { // a proof is slow, and the opener usually has the lock
+		if !h.openerIsGone() && m.opts.Processes.HasFlock(h.Opener, uint64(ino)) {
 			return
 		}
 	}
-	if len(handles) == 0 || mayBeLockedBy(0) { // an opener may have left its descriptor to a child
+	openCount := func() int { return m.openDirs.handleCount(ino) }
+	if len(handles) == 0 || !m.opts.Processes.ProvesUnlocked(uint64(ino), openCount) {
 		return
 	}
 

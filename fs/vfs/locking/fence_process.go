@@ -11,7 +11,8 @@ import (
 // ProcessInspector answers questions about the processes of this machine. procstat.Inspector describes the methods.
 type ProcessInspector interface {
 	HasOpen(thread uint32, ino uint64) (open, known bool)
-	HasFlock(process uint32, ino uint64) (locked, known bool)
+	HasFlock(process uint32, ino uint64) bool
+	ProvesUnlocked(ino uint64, openCount func() int) bool
 	StartTime(process uint32) time.Duration
 }
 

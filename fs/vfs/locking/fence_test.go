@@ -72,11 +72,12 @@ func (v queueView) Stat(ino meta.Ino) (meta.Inode, error) {
 	return v.View.Stat(ino)
 }
 
-func (f *fenceFixture) HasOpen(uint32, uint64) (open, known bool)    { return false, false }
-func (f *fenceFixture) HasFlock(uint32, uint64) (locked, known bool) { return false, false }
-func (f *fenceFixture) SessionEnd(uint64) (uint64, bool, error)      { return f.sessionEndIndex, true, nil }
-func (f *fenceFixture) CanReclaim() bool                             { return true }
-func (f *fenceFixture) Released(context.Context, uint64) error       { return nil }
+func (f *fenceFixture) HasOpen(uint32, uint64) (open, known bool) { return false, false }
+func (f *fenceFixture) HasFlock(uint32, uint64) bool              { return false }
+func (f *fenceFixture) ProvesUnlocked(uint64, func() int) bool    { return false }
+func (f *fenceFixture) SessionEnd(uint64) (uint64, bool, error)   { return f.sessionEndIndex, true, nil }
+func (f *fenceFixture) CanReclaim() bool                          { return true }
+func (f *fenceFixture) Released(context.Context, uint64) error    { return nil }
 
 func (f *fenceFixture) StartTime(process uint32) time.Duration {
 	if process == f.reusedPID {
