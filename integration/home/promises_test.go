@@ -43,8 +43,8 @@ var knownFailures = []string{
 	"(unlock-other|unlock-again),.*,(new|tree),.*,(lost-link|power-cut)",
 	// Name changes and unlocks skip an open new file in a write-through directory, because it is delegated.
 	"^(marker|unlock|downgrade).*-new,(write-through|acquired),(snapshot,|.*,(lost-link|power-cut))",
-	// A name change in an acquired directory reaches the log, but leaves the flush to a recall.
-	"^marker,.*,acquired,.*,(lost-link|power-cut)",
+	// With an acquired directory, a name change reaches the log, but leaves the flush to a recall.
+	"^marker(-elsewhere)?,.*,acquired,.*,(lost-link|power-cut)",
 }
 
 // TestWrittenDataIsSeenAsPromised runs the table of package promise. The cells of one kind of directory and one event
