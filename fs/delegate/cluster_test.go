@@ -227,16 +227,22 @@ func newSimulatedCluster(t *testing.T, seed uint64, mounts int) *simulatedCluste
 		j, _, err := journal.Open(t.TempDir(), l.Session(), journal.Options{Boot: fixedBoot("this")})
 		must(t, err)
 		mount.manager = delegate.New(mount.log, mount.driver, delegate.Options{
-			Session:        l.Session(),
-			Peer:           l.Peers()[i],
-			Recall:         sim.recall,
-			Journal:        j,
-			BeforeGiveUp:   func(ino meta.Ino) { mount.fs.PublishDeferred(ino) },
-			LockedIn:       func(dir meta.Ino) bool { return mount.fs.Locks().LockedIn(dir) },
-			InUse:          func(ino meta.Ino) bool { return mount.fs.InUse(ino) },
-			FlushClosed:    func() { mount.fs.FlushClosed() },
-			FlushWriteBack: func(ctx context.Context) error { return mount.fs.FlushWriteBack(ctx) },
-			Promoted:       func() { mount.wasPromoted.Store(true) },
+			Session:      l.Session(),
+			Peer:         l.Peers()[i],
+			Recall:       sim.recall,
+			Journal:      j,
+			BeforeGiveUp: func(ino meta.Ino) { mount.fs.FlushBeforeRecall(ino) },
+			LockedIn:     func(dir meta.Ino) bool { return mount.fs.Locks().LockedIn(dir) },
+			InUse:        func(ino meta.Ino) bool { return mount.fs.InUse(ino) },
+			FlushClosed:  func() { mount.fs.FlushClosed() },
+			LogClosedIn: func(ctx context.Context, include func(meta.Ino) bool) error {
+				return mount.fs.LogClosedIn(ctx, include)
+			},
+			AnsweredEarly: func(ctx context.Context, op meta.Op, ino meta.Ino) {
+				mount.fs.NoteEarlyAnswer(ctx, op, ino)
+			},
+			LateLoss: func(ino meta.Ino) { mount.fs.NoteLateLoss(ino) },
+			Promoted: func() { mount.wasPromoted.Store(true) },
 		})
 
 		opts := fsOptions(mount.manager, l.Session(), j)

@@ -122,6 +122,11 @@ type Options struct {
 	Journal *journal.Journal // nil: a crash of the daemon loses the ops that are not in the log
 	// Refused is called for each inode of a local op that the log refused later. It may be nil.
 	Refused func(ino meta.Ino, err error)
+	// AnsweredEarly is called when op has changed ino, and its caller does not wait for the log. It is not called for
+	// commits and access times, which the mount sends by itself. It may be nil.
+	AnsweredEarly func(request context.Context, op meta.Op, ino meta.Ino)
+	// LateLoss is called with that inode if the log has refused such an op, or a commit. It may be nil.
+	LateLoss func(ino meta.Ino)
 	// Undone is called with the paths of refused changes that programs saw succeed. It may be nil.
 	Undone func(paths []string)
 	// LockedIn reports whether a program here holds an exclusive lock on a file in dir. nil means never.
@@ -143,7 +148,7 @@ type Options struct {
 	// BeforeGiveUp is called when GiveUp has marked a delegation as ending. It flushes the writes that other mounts
 	// must see together with the changes of a directory. It may be nil.
 	BeforeGiveUp func(meta.Ino)
-	// IsTaskFile reports whether only tasks have created and written a file. nil means never.
+	// IsTaskFile reports whether only tasks have made the unlogged contents of a file. nil means never.
 	IsTaskFile func(meta.Ino) bool
 	// Promoted is called when an inode gets write-back caching by a rule. It must not block, and may be nil.
 	Promoted func()
@@ -156,8 +161,8 @@ type Options struct {
 	// of each closed file, and the ops behind it are held back until the commit arrives. FlushClosed is called when a
 	// caller, such as an fsync, waits for ops that are held back. It may be nil.
 	FlushClosed func()
-	// FlushWriteBack returns when the commits of the closed files in write-back trees are queued. It may be nil.
-	FlushWriteBack func(context.Context) error
+	// LogClosedIn returns when the log has the closed files that include selects. It may be nil.
+	LogClosedIn func(ctx context.Context, include func(meta.Ino) bool) error
 
 	Stretch func(time.Duration) time.Duration // lengthens time limits on slow machines and links; may be nil
 }

@@ -41,6 +41,7 @@ func (m *Manager) applyLocally(
 
 	m.invalidateAttrs(ctx, op, stale, !local.callerWaits)
 	if !local.callerWaits {
+		m.reportEarlyAnswer(ctx, local.op)
 		return local.result, nil
 	}
 
@@ -52,6 +53,28 @@ func (m *Manager) applyLocally(
 		err = errOvertaken
 	}
 	return local.result, err
+}
+
+// reportEarlyAnswer calls Options.AnsweredEarly.
+func (m *Manager) reportEarlyAnswer(ctx context.Context, op meta.Op) {
+	switch op.(type) {
+	case meta.Commit, meta.SetAccessTimes:
+	default:
+		if m.opts.AnsweredEarly != nil {
+			m.opts.AnsweredEarly(ctx, op, subjectOf(op))
+		}
+	}
+}
+
+// subjectOf returns the inode that a tried op creates, removes, moves or changes, or 0.
+func subjectOf(op meta.Op) meta.Ino {
+	if create, ok := op.(meta.Create); ok {
+		return create.Ino
+	}
+	if inos := append(meta.Targets(op), meta.Touches(op).Inos...); len(inos) > 0 {
+		return inos[0]
+	}
+	return 0
 }
 
 // isOvertaken reports whether the log has refused a local op only because another mount changed its inodes after the

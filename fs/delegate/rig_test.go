@@ -316,12 +316,18 @@ func newMountOn(t testing.TB, l *fakeLog, blocks *fstest.Blocks, dir string) *mo
 	var flushClosed func()
 	mount.manager = delegate.New(l, alwaysLeased{coherencetest.SingleMount{Store: l}},
 		delegate.Options{
-			Session:        l.Session(),
-			Peer:           l.Peers()[0],
-			Journal:        mount.journal,
-			FlushClosed:    func() { flushClosed() },
-			FlushWriteBack: func(ctx context.Context) error { return mount.fs.FlushWriteBack(ctx) },
-			IsTaskFile:     func(ino meta.Ino) bool { return mount.fs.IsTaskFile(ino) },
+			Session:     l.Session(),
+			Peer:        l.Peers()[0],
+			Journal:     mount.journal,
+			FlushClosed: func() { flushClosed() },
+			LogClosedIn: func(ctx context.Context, include func(meta.Ino) bool) error {
+				return mount.fs.LogClosedIn(ctx, include)
+			},
+			AnsweredEarly: func(ctx context.Context, op meta.Op, ino meta.Ino) {
+				mount.fs.NoteEarlyAnswer(ctx, op, ino)
+			},
+			LateLoss:   func(ino meta.Ino) { mount.fs.NoteLateLoss(ino) },
+			IsTaskFile: func(ino meta.Ino) bool { return mount.fs.IsTaskFile(ino) },
 			Overtaken: func(
 				ctx context.Context, file meta.LastKnownFileAttrs, cs []meta.Commit, wait bool, done func(),
 			) {

@@ -259,6 +259,9 @@ func (m *Manager) finishBatch(ctx context.Context, batch []queuedOp, failures []
 		}
 		m.opts.Log.Error("a local change was refused: the mount was cut off and has lost its delegations",
 			"op", meta.Describe(r.op), "err", r.err)
+		if m.opts.LateLoss != nil && meta.TraitsOf(r.op).Effect != meta.AccessTime {
+			m.opts.LateLoss(subjectOf(r.op))
+		}
 		if m.opts.Refused != nil {
 			for _, ino := range r.inos {
 				m.opts.Refused(ino, r.err)
@@ -352,6 +355,29 @@ func (m *Manager) dropBatch(batch []queuedOp, refused []refusedOp) {
 		m.rescuedFiles = rescuedFileLocations{}
 	}
 	m.progress.Send()
+}
+
+// WaitLoggedFor implements vfs.Delegations.
+func (m *Manager) WaitLoggedFor(ctx context.Context, inos ...meta.Ino) error {
+	var last uint64
+	m.lock()
+	for _, ino := range inos {
+		last = max(last, m.lastQueuedFor(ino))
+	}
+	m.mu.Unlock()
+	return m.waitApplied(ctx, last)
+}
+
+// HasQueuedOps implements vfs.Delegations.
+func (m *Manager) HasQueuedOps(ino meta.Ino) bool {
+	m.lock()
+	defer m.mu.Unlock()
+	return m.lastQueuedFor(ino) != 0
+}
+
+// lastQueuedFor returns the number of the newest unapplied op or slot of ino, or 0. The caller holds mu.
+func (m *Manager) lastQueuedFor(ino meta.Ino) uint64 {
+	return max(m.lastOpOn[ino], m.slots.byFile[ino])
 }
 
 // waitApplied waits until op n, and all ops before it, are in the state.

@@ -2,9 +2,12 @@ package delegate
 
 import (
 	"context"
+	"errors"
+	"maps"
 	"slices"
 
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // In a tree with commit=writeback, acquired inodes are treated like those of a new directory: they get the flag
@@ -184,7 +187,7 @@ func (m *Manager) inTreeOrder(submit submitOpFunc) submitOpFunc {
 }
 
 // awaitEarlierChanges returns when the log has what must precede op. In a write-back tree, a change of a name follows
-// all closed files and queued ops, and a change of a file follows the queued changes of names.
+// the closed files and queued ops of that tree, and a change of a file follows the queued changes of names.
 func (m *Manager) awaitEarlierChanges(ctx context.Context, op meta.Op) error {
 	if meta.TraitsOf(op).Effect == meta.Contents {
 		m.lock()
@@ -195,28 +198,36 @@ func (m *Manager) awaitEarlierChanges(ctx context.Context, op meta.Op) error {
 		}
 	}
 
-	if !m.changesNameInTree(op) {
-		return nil
+	trees, err := m.treesWithNameChange(op)
+	if err != nil || len(trees) == 0 {
+		return err
 	}
-	if m.opts.FlushWriteBack != nil {
-		if err := m.opts.FlushWriteBack(ctx); err != nil {
+
+	if m.opts.LogClosedIn != nil {
+		isInTrees := func(ino meta.Ino) bool { return len(m.selectInTrees(trees, ino)) > 0 }
+		if err := m.opts.LogClosedIn(ctx, isInTrees); err != nil {
 			return err
 		}
 	}
-	return m.waitQueue(ctx)
+
+	m.lock()
+	queued := slices.Collect(maps.Keys(m.lastOpOn))
+	m.mu.Unlock()
+	return m.WaitLoggedFor(ctx, m.selectInTrees(trees, queued...)...)
 }
 
-// changesNameInTree reports whether op changes a name in a write-back tree, the name of its top, or links a file of it.
-func (m *Manager) changesNameInTree(op meta.Op) bool {
+// treesWithNameChange returns the tops of the write-back trees in which op changes a name, the name of the top, or
+// links a file.
+func (m *Manager) treesWithNameChange(op meta.Op) (trees []meta.Ino, err error) {
 	uses := meta.Touches(op)
 	if !meta.TraitsOf(op).Effect.ChangesNames() || (uses.New.Name == meta.Nameless && len(uses.Inos) == 0) {
-		return false
+		return nil, nil
 	}
 
 	v := m.lockedView()
 	defer v.Close()
 	if hasRules, err := v.HasWriteBackRules(); !hasRules {
-		return err != nil
+		return nil, err
 	}
 
 	inos := append(uses.Inos, uses.New.Dir)
@@ -226,7 +237,42 @@ func (m *Manager) changesNameInTree(op meta.Op) bool {
 			inos = append(inos, ino)
 		}
 	}
-	return slices.ContainsFunc(inos, func(ino meta.Ino) bool { return ino != 0 && mayBeInWriteBackTree(v, ino) })
+
+	for _, ino := range inos {
+		st, err := v.Stat(ino)
+		if err != nil { // the op reports errors
+			continue
+		}
+		top, err := v.WriteBackTop(st.HomeDir())
+		if err != nil {
+			return nil, err
+		}
+		if top != 0 {
+			trees = append(trees, top)
+		}
+	}
+	return trees, nil
+}
+
+// selectInTrees returns those of inos that are in one of the write-back trees, or cannot be read.
+func (m *Manager) selectInTrees(trees []meta.Ino, inos ...meta.Ino) []meta.Ino {
+	v := m.lockedView()
+	defer v.Close()
+
+	isInTrees := map[meta.Ino]bool{} // by directory
+	return slices.DeleteFunc(inos, func(ino meta.Ino) bool {
+		st, err := v.Stat(ino)
+		if err != nil {
+			return errors.Is(err, fault.NotExist)
+		}
+
+		dir := st.HomeDir()
+		if _, known := isInTrees[dir]; !known {
+			top, err := v.WriteBackTop(dir)
+			isInTrees[dir] = err != nil || slices.Contains(trees, top)
+		}
+		return !isInTrees[dir]
+	})
 }
 
 // mustLogInTree reports whether the caller of a tried op must wait for the log although its inode is in a write-back

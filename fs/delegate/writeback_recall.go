@@ -88,8 +88,8 @@ func (m *Manager) GiveUpTree(ctx context.Context, dir meta.Ino, recall func(cont
 	// As in GiveUp, the work outlasts a request that times out.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), m.opts.Stretch(endTimeout))
 	defer cancel()
-	if m.opts.FlushWriteBack != nil {
-		if err := m.opts.FlushWriteBack(ctx); err != nil {
+	if m.opts.LogClosedIn != nil {
+		if err := m.opts.LogClosedIn(ctx, m.InWriteBackTree); err != nil {
 			return err
 		}
 	}

@@ -257,6 +257,21 @@ func TestNameChangesThroughTheLogFollowClosedFiles(t *testing.T) {
 	}
 }
 
+func TestNameChangeFlushesNoUnrelatedTree(t *testing.T) {
+	runWithWriteBack(t, func(t *testing.T, w *writeBackFixture) {
+		w.setRule(w.other, "plain", true)
+		w.acquire("tree")
+		w.warmUp()
+		w.expectEarly("an append", w.append("tree/1", oldText))
+
+		must(t, w.tree.Symlink("x", "plain/link"))
+
+		if got := w.logged("tree/1").Size; got != int64(len(oldText)) {
+			t.Errorf("the log has %d bytes of the other tree's file, want %d", got, len(oldText))
+		}
+	})
+}
+
 // git links an object and then appends its name to the reflog, so the log must never have the append without the link.
 func TestWritesNeverOvertakeNameChanges(t *testing.T) {
 	for name, prepare := range map[string]func(*writeBackFixture){

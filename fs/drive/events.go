@@ -86,7 +86,6 @@ func (d *Mount) lockLimitEvents() func(locking.ReachedLimit) {
 
 // reportRescued raises the event for late changes that are kept under another name.
 func (d *Mount) reportRescued(ino meta.Ino, partial bool) {
-	d.writeBack.noteLateLoss()
 	text := "while this machine was offline, others changed or removed a file or directory that it had just written; " +
 		"its version is kept under another name, which dfsctl events shows on this machine"
 	if partial {
@@ -100,7 +99,6 @@ const pathsPerEvent = 100
 
 // reportRefusedChanges implements delegate.Options.Undone.
 func (d *Mount) reportRefusedChanges(paths []string) {
-	d.writeBack.noteLateLoss()
 	for chunk := range slices.Chunk(paths, pathsPerEvent) {
 		d.Events.Add("changes refused", "while this machine was offline, others changed files that it had just "+
 			"removed, renamed or changed; their changes stay, and dfsctl events shows the paths on this machine",

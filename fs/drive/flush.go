@@ -24,6 +24,8 @@ const (
 	silencePoll   = 50 * time.Millisecond
 	holdTimeout   = 3 * answerTimeout // a hold ends by itself after this time, in case its end is lost
 	holdsMax      = 256               // holds of one mount at a time
+
+	earlyFlushTimeout = time.Minute // for the flush before a hold, as long as it makes progress
 )
 
 // ClusterFlusher brings the changes that mounts have answered into the log, without ending their delegations. A recall
@@ -40,7 +42,7 @@ type ClusterFlusher struct {
 }
 
 // FlushAll returns when the state of this peer has every change that a mount had answered before the call, apart from
-// bytes in open files. missed names the peers for which that is not certain.
+// bytes in open files that no name change has followed. missed names the peers for which that is not certain.
 func (f *ClusterFlusher) FlushAll(ctx context.Context) (missed []string, err error) {
 	peers, err := f.RunningPeers()
 	if err != nil {
@@ -57,6 +59,12 @@ func (f *ClusterFlusher) Hold(ctx context.Context, fn func() error) (missed []st
 	if err != nil {
 		return nil, err
 	}
+
+	// A hold slows down all mounts and ends by itself, so most of the data is flushed before it. A peer that fails here
+	// is asked again under the hold.
+	earlyCtx, cancel := context.WithTimeout(ctx, f.Net.ScaleTimeout(earlyFlushTimeout))
+	f.sendToAll(earlyCtx, slices.DeleteFunc(slices.Clone(peers), f.Net.IsSilent), &message.FlushRequest{})
+	cancel()
 
 	// The number 0 means that there is no hold.
 	hold := rand.Uint64() | 1

@@ -2,6 +2,8 @@ package drive
 
 import (
 	"context"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -31,13 +33,21 @@ func (d *Mount) HasRecovered() bool {
 	return d.FS == nil || (d.Driver.Serves() && !d.MarkedBriefly() && d.FS.Locks().Confirmed())
 }
 
-// writeBackHistory records the use of write-back rules and the last late loss. Tasks outlast a reload, so the ledger
-// has a copy.
+// writeBackHistory records the use of write-back rules, and the late losses of tasks: changes that a program saw
+// succeed, and that the log has refused. Tasks outlast a reload, so the ledger has a summary.
 type writeBackHistory struct {
-	wasUsed      atomic.Bool  // a rule has given an inode write-back caching; the rule may be gone by now
-	lastLateLoss atomic.Int64 // by clock.Boot; 0: never
-	record       *ledger.Record
+	wasUsed atomic.Bool // a rule has given an inode write-back caching; the rule may be gone by now
+	record  *ledger.Record
+
+	mu sync.Mutex
+	// lastLossAt has times by clock.Boot. Its keys are those of vfs.Options.LateLoss, so anyTask concerns all tasks.
+	lastLossAt map[uint32]time.Duration
 }
+
+const (
+	anyTask          = 0
+	lossProcessesMax = 4096 // entries of writeBackHistory.lastLossAt; beyond that, they are merged into anyTask
+)
 
 // flagWasUsed is writeBackHistory.wasUsed in the ledger.
 const flagWasUsed ledger.RecordFlags = 1
@@ -47,7 +57,9 @@ func (h *writeBackHistory) open(l *ledger.Ledger) {
 	for record, e := range l.All(ledger.WriteBack) {
 		h.record = record
 		h.wasUsed.Store(e.Has(flagWasUsed))
-		h.lastLateLoss.Store(int64(e.Count))
+		if e.Count != 0 {
+			h.lastLossAt = map[uint32]time.Duration{anyTask: time.Duration(e.Count)}
+		}
 		return
 	}
 	h.record = l.Add(ledger.RecordContent{Kind: ledger.WriteBack})
@@ -59,15 +71,42 @@ func (h *writeBackHistory) noteUse() {
 	h.record.SetFlags(flagWasUsed, true)
 }
 
-// noteLateLoss records that a change which a program saw succeed has come too late for the log.
-func (h *writeBackHistory) noteLateLoss() {
+// noteLateLoss implements vfs.Options.LateLoss.
+func (h *writeBackHistory) noteLateLoss(taskProcesses []uint32) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	now := clock.Boot()
-	h.lastLateLoss.Store(int64(now))
 	h.record.SetCount(uint64(now))
+
+	if h.lastLossAt == nil {
+		h.lastLossAt = map[uint32]time.Duration{}
+	}
+	for _, process := range taskProcesses {
+		h.lastLossAt[process] = now
+	}
+	if len(h.lastLossAt) > lossProcessesMax {
+		h.lastLossAt = map[uint32]time.Duration{anyTask: now}
+	}
+}
+
+// noteLossOfAnyTask records a late loss from before this daemon, whose writers nobody knows.
+func (h *writeBackHistory) noteLossOfAnyTask() { h.noteLateLoss([]uint32{anyTask}) }
+
+// hasLossSince reports whether the attempt with the given processes may have had a late loss since a time. If there are
+// no processes, the loss of any attempt counts.
+func (h *writeBackHistory) hasLossSince(since time.Duration, processes []uint32) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for process, at := range h.lastLossAt {
+		if at >= since && (process == anyTask || len(processes) == 0 || slices.Contains(processes, process)) {
+			return true
+		}
+	}
+	return false
 }
 
 // LogWriteBack implements link.MountWatcher.
-func (d *Mount) LogWriteBack(ctx context.Context, age time.Duration) error {
+func (d *Mount) LogWriteBack(ctx context.Context, age time.Duration, processes []uint32) error {
 	began := clock.Boot() - age
 	if d.FS == nil {
 		return nil
@@ -88,7 +127,7 @@ func (d *Mount) LogWriteBack(ctx context.Context, age time.Duration) error {
 		err = d.FS.LogForTasks(ctx)
 	}
 
-	if lostAt := time.Duration(d.writeBack.lastLateLoss.Load()); lostAt != 0 && lostAt >= began {
+	if d.writeBack.hasLossSince(began, processes) {
 		return fault.New("write-back", fault.Conflict, "changes that were made while this machine was disconnected "+
 			"conflict with those of another machine; dfsctl events shows the files")
 	}

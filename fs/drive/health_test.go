@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/events"
 	"dfs/cluster/statelog"
 	"dfs/fs/fstest"
 	"dfs/fs/ledger"
@@ -28,7 +27,6 @@ func newServingMount(t *testing.T, writeBack bool) *Mount {
 
 	mount := &Mount{FS: drive.FS}
 	mount.Store = &MetaStore{Client: &statelog.Client{Machine: drive.Meta.Machine()}}
-	mount.Events = events.NewRecentRing()
 	mount.Started = &atomic.Bool{}
 	mount.Started.Store(true)
 	return mount
@@ -53,7 +51,7 @@ func TestLogWriteBackReturnsWhenLogHasClosedFiles(t *testing.T) {
 			t.Fatal("the close was not answered early")
 		}
 
-		if err := mount.LogWriteBack(t.Context(), time.Second); err != nil {
+		if err := mount.LogWriteBack(t.Context(), time.Second, nil); err != nil {
 			t.Fatal(err)
 		}
 
@@ -71,30 +69,37 @@ func TestLogWriteBackIsBusyUntilMountServes(t *testing.T) {
 	mount := newServingMount(t, true)
 	mount.Started.Store(false)
 
-	if err := mount.LogWriteBack(t.Context(), time.Second); !errors.Is(err, fault.Busy) {
+	if err := mount.LogWriteBack(t.Context(), time.Second, nil); !errors.Is(err, fault.Busy) {
 		t.Errorf("got %v, want %v", err, fault.Busy)
 	}
 }
 
-func TestLogWriteBackFailsTasksThatRanDuringARefusal(t *testing.T) {
-	for name, lose := range map[string]func(*Mount){
-		"refused name":  func(d *Mount) { d.reportRefusedChanges([]string{"/out/result"}) },
-		"conflict copy": func(d *Mount) { d.reportRescued(meta.Root, false) },
+func TestLogWriteBackFailsOnlyAttemptsThatMayHaveALoss(t *testing.T) {
+	const attempt, other = 100, 200
+	for _, tc := range []struct {
+		name      string
+		hasRule   bool
+		lossOf    uint32
+		age       time.Duration
+		processes []uint32
+		fails     bool
+	}{
+		{"its own loss", true, attempt, time.Hour, []uint32{other + 1, attempt}, true},
+		{"the loss of another attempt", true, other, time.Hour, []uint32{attempt}, false},
+		{"a loss of unknown writers", true, anyTask, time.Hour, []uint32{attempt}, true},
+		{"an attempt with unknown processes", true, other, time.Hour, nil, true},
+		{"an attempt that began later", true, anyTask, time.Second, []uint32{attempt}, false},
+		{"a drive without rules", false, attempt, time.Hour, []uint32{attempt}, false},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			withRule, without := newServingMount(t, true), newServingMount(t, false)
-			lose(withRule)
-			lose(without)
+			mount := newServingMount(t, tc.hasRule)
+			mount.writeBack.noteLateLoss([]uint32{tc.lossOf})
 			time.Sleep(time.Minute)
 
-			if err := withRule.LogWriteBack(t.Context(), time.Hour); !errors.Is(err, fault.Conflict) {
-				t.Errorf("%s: a task that began earlier gets %v, want %v", name, err, fault.Conflict)
-			}
-			if err := withRule.LogWriteBack(t.Context(), time.Second); err != nil {
-				t.Errorf("%s: a task that began later gets %v", name, err)
-			}
-			if err := without.LogWriteBack(t.Context(), time.Hour); err != nil {
-				t.Errorf("%s: a task on a drive without rules gets %v", name, err)
+			err := mount.LogWriteBack(t.Context(), tc.age, tc.processes)
+
+			if errors.Is(err, fault.Conflict) != tc.fails || (err != nil && !tc.fails) {
+				t.Errorf("%s: got %v, want a conflict: %v", tc.name, err, tc.fails)
 			}
 		})
 	}
@@ -106,16 +111,16 @@ func TestRefusalOutlastsReloadAndRemovalOfTheRule(t *testing.T) {
 		first := newServingMount(t, true)
 		first.writeBack.open(ledger.New(memory, ledger.MountTerms{}))
 		first.writeBack.noteUse()
-		first.reportRefusedChanges([]string{"/out/result"})
+		first.writeBack.noteLateLoss([]uint32{100})
 		time.Sleep(time.Minute)
 
 		next := newServingMount(t, false)
 		next.writeBack.open(ledger.Open(memory))
 
-		if err := next.LogWriteBack(t.Context(), time.Hour); !errors.Is(err, fault.Conflict) {
+		if err := next.LogWriteBack(t.Context(), time.Hour, []uint32{200}); !errors.Is(err, fault.Conflict) {
 			t.Errorf("a task that began earlier gets %v, want %v", err, fault.Conflict)
 		}
-		if err := next.LogWriteBack(t.Context(), time.Second); err != nil {
+		if err := next.LogWriteBack(t.Context(), time.Second, nil); err != nil {
 			t.Errorf("a task that began later gets %v", err)
 		}
 	})

@@ -61,7 +61,7 @@ func (d *Mount) continuesEarlierUse() bool {
 
 // noteNotReplayed implements delegate.Options.NotRedone.
 func (d *Mount) noteNotReplayed(ino meta.Ino) {
-	d.writeBack.noteLateLoss()
+	d.writeBack.noteLossOfAnyTask()
 	if d.continuesEarlierUse() {
 		vfs.NoteLoss(d.Early.ledger(), ino)
 	}
@@ -69,7 +69,7 @@ func (d *Mount) noteNotReplayed(ino meta.Ino) {
 
 // noteTooLate implements delegate.Options.TooLate.
 func (d *Mount) noteTooLate(ino meta.Ino) {
-	d.writeBack.noteLateLoss()
+	d.writeBack.noteLossOfAnyTask()
 	if d.continuesEarlierUse() {
 		vfs.NoteRefusal(d.Early.ledger(), ino)
 	}

@@ -48,6 +48,7 @@ func (d *Mount) reportEarlierLosses() {
 
 	if !d.continuesEarlierUse() { // otherwise this daemon has inherited all bytes
 		lostFiles, refusedFiles := d.FS.LostFiles()
+		d.writeBack.noteLossOfAnyTask()
 		d.reportEarlierRefusals(refusedFiles)
 		lostFiles = slices.DeleteFunc(slices.Clone(lostFiles), func(ino uint64) bool {
 			_, known := marked[ino]

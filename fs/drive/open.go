@@ -150,18 +150,19 @@ func (d *Mount) newDelegations() *delegate.Manager {
 		// A cycle: the file system is built on the delegations.
 		LockedIn: func(dir meta.Ino) bool { return d.FS.Locks().LockedIn(dir) },
 		InUse:    func(ino meta.Ino) bool { return d.FS.InUse(ino) },
-		Refused: func(ino meta.Ino, err error) {
-			d.writeBack.noteLateLoss()
-			d.FS.NoteRefused(ino, err)
-		},
+		Refused:  func(ino meta.Ino, err error) { d.FS.NoteRefused(ino, err) },
 		Overtaken: func(ctx context.Context, file meta.LastKnownFileAttrs, cs []meta.Commit, wait bool, done func()) {
 			d.FS.Overtaken(ctx, file, cs, wait, done)
 		},
-		BeforeGiveUp:   func(ino meta.Ino) { d.FS.PublishDeferred(ino) },
-		FlushClosed:    func() { d.FS.FlushClosed() },
-		FlushWriteBack: func(ctx context.Context) error { return d.FS.FlushWriteBack(ctx) },
-		IsTaskFile:     func(ino meta.Ino) bool { return d.FS.IsTaskFile(ino) },
-		Promoted:       d.writeBack.noteUse,
+		BeforeGiveUp: func(ino meta.Ino) { d.FS.FlushBeforeRecall(ino) },
+		FlushClosed:  func() { d.FS.FlushClosed() },
+		LogClosedIn: func(ctx context.Context, include func(meta.Ino) bool) error {
+			return d.FS.LogClosedIn(ctx, include)
+		},
+		AnsweredEarly: func(ctx context.Context, op meta.Op, ino meta.Ino) { d.FS.NoteEarlyAnswer(ctx, op, ino) },
+		LateLoss:      func(ino meta.Ino) { d.FS.NoteLateLoss(ino) },
+		IsTaskFile:    func(ino meta.Ino) bool { return d.FS.IsTaskFile(ino) },
+		Promoted:      d.writeBack.noteUse,
 	})
 }
 
@@ -194,6 +195,7 @@ func (d *Mount) newFS() *vfs.FS {
 	opts.Session = d.Store.Session.ID.Load()
 	opts.Labels = d.Delegations
 	opts.Rescued = d.reportRescued
+	opts.LateLoss = d.writeBack.noteLateLoss
 	opts.Proposer = d.Delegations
 	opts.Delegations = d.Delegations
 	opts.Pusher = d.Delegations

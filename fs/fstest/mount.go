@@ -48,13 +48,17 @@ func (d *Drive) mount(l localLog, b vfs.BlockPool, c vfs.Coherence, opts vfs.Opt
 		UID:     CurrentUser.UID,
 		GID:     CurrentUser.GID,
 
-		LockedIn:       func(dir meta.Ino) bool { return m.fs.Locks().LockedIn(dir) },
-		InUse:          func(ino meta.Ino) bool { return m.fs.InUse(ino) },
-		Refused:        func(ino meta.Ino, err error) { m.fs.NoteRefused(ino, err) },
-		IsTaskFile:     func(ino meta.Ino) bool { return m.fs.IsTaskFile(ino) },
-		BeforeGiveUp:   func(ino meta.Ino) { m.fs.PublishDeferred(ino) },
-		FlushClosed:    func() { m.fs.FlushClosed() },
-		FlushWriteBack: func(ctx context.Context) error { return m.fs.FlushWriteBack(ctx) },
+		LockedIn:     func(dir meta.Ino) bool { return m.fs.Locks().LockedIn(dir) },
+		InUse:        func(ino meta.Ino) bool { return m.fs.InUse(ino) },
+		Refused:      func(ino meta.Ino, err error) { m.fs.NoteRefused(ino, err) },
+		IsTaskFile:   func(ino meta.Ino) bool { return m.fs.IsTaskFile(ino) },
+		BeforeGiveUp: func(ino meta.Ino) { m.fs.FlushBeforeRecall(ino) },
+		FlushClosed:  func() { m.fs.FlushClosed() },
+		LogClosedIn: func(ctx context.Context, include func(meta.Ino) bool) error {
+			return m.fs.LogClosedIn(ctx, include)
+		},
+		AnsweredEarly: func(ctx context.Context, op meta.Op, ino meta.Ino) { m.fs.NoteEarlyAnswer(ctx, op, ino) },
+		LateLoss:      func(ino meta.Ino) { m.fs.NoteLateLoss(ino) },
 		Overtaken: func(ctx context.Context, file meta.LastKnownFileAttrs, cs []meta.Commit, wait bool, done func()) {
 			m.fs.Overtaken(ctx, file, cs, wait, done)
 		},

@@ -37,6 +37,24 @@ func (v *StateView) InWriteBackTree(ino Ino) (bool, error) {
 	return root != 0, err
 }
 
+// WriteBackTop is WriteBackRoot, but continues upwards while the root's parent has write-back caching too. So nested
+// trees count as one.
+func (v *StateView) WriteBackTop(dir Ino) (top Ino, err error) {
+	for range depthMax {
+		root, err := writeBackRoot(v.r, dir)
+		if err != nil || root == 0 {
+			return top, err
+		}
+
+		n, _, err := getInode(v.r, root)
+		if err != nil || root == Root {
+			return root, err
+		}
+		top, dir = root, n.Parent
+	}
+	return top, nil
+}
+
 // MayChangeTrees reports whether TreesChangedBy can return anything for op, whatever the state is.
 func MayChangeTrees(op Op) bool {
 	switch o := op.(type) {

@@ -195,6 +195,7 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *openHandle, s meta.Se
 		}
 	}
 
+	editsBefore := n.editCount()
 	if s.Mask&meta.SetSize != 0 {
 		// A push that has read the file before the change would give the kernel its old size or pages.
 		unblock, err := n.blockPushes(ctx)
@@ -221,6 +222,11 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *openHandle, s meta.Se
 		if _, err := f.locks.Apply(ctx, s); err != nil {
 			return Attr{}, asStale(err)
 		}
+	}
+
+	if n.editCount() != editsBefore { // the buffer has taken the change
+		p := f.programs.Identify(threadOf(ctx))
+		f.writers.add(ino, p, bufferedWrite, p.Kind)
 	}
 
 	// No close will flush these changes, so they are queued or flushed now.

@@ -33,6 +33,7 @@ type conflictCopy struct {
 	original    meta.LastKnownFileAttrs // name and owner of the original, in case it is gone
 	attrs       meta.SetAttr            // uncommitted attributes that came with the bytes
 	byTasks     bool                    // only tasks have written the bytes
+	tasks       []uint32                // that may have written them; see Options.LateLoss
 	moreFollows bool                    // further bytes will follow, so the copy is not announced yet
 	fromReplay  bool                    // an earlier daemon may have put the bytes into the file itself
 	rightsSet   bool                    // the original has got its rights; a retry must not undo a later chmod
@@ -49,6 +50,7 @@ const (
 func (f *FS) newConflictCopy(r writeback.Changes) *conflictCopy {
 	c := &conflictCopy{original: f.lastKnownFile(r.Ino), attrs: r.Attrs(), onCopied: func() {}}
 	c.ino = r.Ino
+	c.tasks = f.writers.tasks(c.ino)
 	c.add(r)
 	return c
 }
@@ -177,6 +179,7 @@ func (f *FS) Overtaken(
 	}
 
 	f.failIfOpenForWrite(c.ino)
+	c.tasks = f.writers.tasks(c.ino)
 	f.divertLateChanges(c, end)
 	c.byTasks = f.IsTaskFile(c.ino) // now that it is known which late changes follow
 	if wait {
@@ -276,6 +279,7 @@ func (f *FS) makeConflictCopy(ctx context.Context, c *conflictCopy) (err error) 
 	}
 
 	if err == nil && c.copyIno != 0 && f.opts.Rescued != nil && !c.moreFollows {
+		f.reportLateLoss(c.tasks)
 		f.opts.Rescued(c.copyIno, c.anyLost() || c.completeUpTo() < max(c.end(), c.original.Size))
 	}
 	return err

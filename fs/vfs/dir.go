@@ -254,7 +254,7 @@ func (f *FS) Fsyncdir(ctx context.Context, id Handle) error {
 	}
 
 	if f.delegations != nil { // otherwise every operation has waited for the log
-		err = f.logWriteBack(ctx, func(n *node) bool { return f.mayBeBelow(n.ino, h.dir) })
+		err = f.logWriteBack(ctx, func(ino meta.Ino) bool { return f.mayBeBelow(ino, h.dir) })
 	}
 	if err == nil {
 		err = f.secureNames(ctx, h.dir)

@@ -118,7 +118,7 @@ func (f *FS) holeBytes(ctx context.Context, ino meta.Ino, off, end, stopAt int64
 // change waits for the next commit.
 func (f *FS) growFile(ctx context.Context, h *openHandle, end int64, keepSize bool) error {
 	n := h.node
-	if err := f.modifyFile(ctx, h, func(event writeback.EventContext) bool {
+	if err := f.modifyFile(ctx, h, bufferedWrite, func(event writeback.EventContext) bool {
 		return n.file.Grow(event, end, keepSize)
 	}); err != nil {
 		return err
@@ -147,7 +147,7 @@ func (f *FS) zeroRange(ctx context.Context, h *openHandle, off, end int64) error
 	for _, e := range edges {
 		zeros := make([]byte, e.End-e.Off)
 		write := func(event writeback.EventContext) bool { return n.file.Write(event, e.Off, zeros) }
-		if err := f.modifyFile(ctx, h, write); err != nil {
+		if err := f.modifyFile(ctx, h, bufferedWrite, write); err != nil {
 			return err
 		}
 	}

@@ -30,8 +30,7 @@ type delayedFlushes struct {
 	flushBefore time.Time // files that were closed before this time are flushed now
 	// replayFlushFailed is set if a file that was restored from the journal after a crash could not be flushed. The
 	// replay of the journal (FS.Redo) then no longer waits for flushes.
-	replayFlushFailed   atomic.Bool
-	writeThroughCallers atomic.Int32 // callers of FS.WriteThrough
+	replayFlushFailed atomic.Bool
 }
 
 func (d *delayedFlushes) hasQueued() bool {
@@ -66,7 +65,7 @@ func (d *delayedFlushes) add(n *node) bool {
 	event := d.fs.lockNode(n)
 	// A small file behind an oversized one is flushed at once, because its close would have to wait anyway.
 	overtakes := n.file.AtRisk() && d.backlog.shouldOvertake(n.file.Cost())
-	delayed := d.writeThroughCallers.Load() == 0 && !overtakes && n.file.DelayFlush(event) &&
+	delayed := !d.fs.isWriteThrough() && !overtakes && n.file.DelayFlush(event) &&
 		d.fs.writeJournalRecords(n)
 	enqueue := delayed && n.file.QueueDelayed()
 	closed := closedFile{node: n, closedAt: d.fs.opts.Now()}

@@ -174,7 +174,7 @@ func (f *FS) replayIntoBuffer(ctx context.Context, n *node, r writeback.Changes)
 	defer n.unlockFlush()
 	event := f.lockNode(n)
 	defer f.unlockNode(n)
-	f.noteAuthors(n, program.Unknown)
+	f.writers.add(n.ino, f.programs.Identify(0), bufferedWrite, program.Unknown)
 	return n.file.Replay(event, r) && f.writeJournalRecords(n), nil
 }
 

@@ -160,7 +160,7 @@ func (f *FS) divertToCopy(ctx context.Context, n *node, action writeback.DivertT
 	if known := n.lastName.Load(); known != nil && c.original.Name == "" {
 		c.original = known.LastKnownFileAttrs
 	}
-	c.byTasks = n.hasOnlyTaskBytes()
+	c.byTasks = f.IsTaskFile(n.ino)
 	c.copyIno = action.To.Ino
 	c.moreFollows = action.More
 	c.willGrow = action.More

@@ -27,6 +27,7 @@ func (f *FS) newLockManager() *locking.Manager {
 		Barrier:       f.opts.Barrier,
 		CutOff:        f.opts.CutOff,
 		AwaitOldPages: f.awaitOldPages,
+		ChangeMark:    f.writers.mark,
 		Thread:        threadOf,
 		Process:       f.callerOf,
 		Go:            f.background.run,
@@ -95,22 +96,6 @@ func (v lockStateView) BufferedSize(ino meta.Ino) int64 {
 	var st meta.Inode
 	v.fs.files.withNode(ino, func(n *node) { n.file.Stat(0, &st) })
 	return st.Size
-}
-
-func (v lockStateView) DirtyFiles() (files []locking.DirtyFile) {
-	for _, n := range v.fs.files.pinAll() {
-		n.mu.Lock()
-		if !n.file.Idle() {
-			files = append(files, locking.DirtyFile{
-				Ino:   n.ino,
-				Bytes: n.file.Cost(),
-				Stamp: n.writeStamp.Clone(),
-			})
-		}
-		n.mu.Unlock()
-		v.fs.files.unpin(n)
-	}
-	return files
 }
 
 func (v lockStateView) Newest(fn func(meta.View) error) error     { return v.fs.withNewest(fn) }

@@ -33,11 +33,11 @@ func (b lockBuffers) Flush(ctx context.Context, ino meta.Ino) error {
 }
 
 func (b lockBuffers) Publish(ctx context.Context, ino meta.Ino) error {
-	return b.withPinnedNode(ino, func(n *node) error { return b.fs.publish(ctx, n) })
+	return b.fs.barrier(ctx, flushScope{files: []meta.Ino{ino}, withStuck: true}, visible)
 }
 
-func (b lockBuffers) TryPublish(inos []meta.Ino) <-chan struct{} {
-	return b.fs.flushEach(inos, b.fs.tryPublish)
+func (b lockBuffers) FlushSection(ctx context.Context, locked meta.Ino, section locking.CriticalSection) error {
+	return b.fs.flushSection(ctx, locked, section)
 }
 
 func (b lockBuffers) Background(ino meta.Ino, fn func(context.Context)) {

@@ -120,7 +120,7 @@ func (f *FS) Create(
 	}
 	defer f.endOpen(mode)
 
-	if err := f.publishBeforeNameChange(ctx, 0, dir); err != nil {
+	if err := f.flushBeforeNameChange(ctx, nameChange{dirs: []meta.Ino{dir}}); err != nil {
 		return Entry{}, OpenResult{}, err
 	}
 
@@ -205,7 +205,7 @@ func (f *FS) openNew(st meta.Inode, name string, m OpenMode, refs KernelRefs) Op
 	n.createdInode = &st
 	n.creatorHasOpen.Store(true)
 	n.mu.Unlock()
-	return f.createHandle(n, m, true)
+	return f.createHandle(n, m)
 }
 
 // openExisting handles a Create whose name exists: it opens the existing file. It adds the inode to refs only after the
@@ -310,7 +310,7 @@ func (f *FS) Symlink(ctx context.Context, c Caller, dir meta.Ino, name, target s
 // createInode applies op, and returns the entry of the new inode, which has a reference in refs.
 func (f *FS) createInode(ctx context.Context, op meta.Create, refs KernelRefs) (Entry, error) {
 	defer f.coherence.Hold(true, op.Dir)()
-	if err := f.publishBeforeNameChange(ctx, 0, op.Dir); err != nil {
+	if err := f.flushBeforeNameChange(ctx, nameChange{dirs: []meta.Ino{op.Dir}}); err != nil {
 		return Entry{}, err
 	}
 
@@ -346,8 +346,7 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Kern
 	if err := f.flushBeforeLink(ctx, ino); err != nil {
 		return Entry{}, err
 	}
-	f.publishBeforeNewName(ctx, ino)
-	if err := f.publishBeforeNameChange(ctx, 0, dir); err != nil {
+	if err := f.flushBeforeNameChange(ctx, nameChange{dirs: []meta.Ino{dir}, named: []meta.Ino{ino}}); err != nil {
 		return Entry{}, err
 	}
 
@@ -374,7 +373,7 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Kern
 func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) (err error) {
 	defer f.quotaAccount.unloggedChanges.Add(1)
 	defer f.coherence.Hold(true, dir)()
-	if err := f.publishBeforeNameChange(ctx, 0, dir); err != nil {
+	if err := f.flushBeforeNameChange(ctx, nameChange{dirs: []meta.Ino{dir}, isRemoval: true}); err != nil {
 		return err
 	}
 
@@ -404,7 +403,8 @@ func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 	})
 
 	defer f.coherence.Hold(true, appendIfDir([]meta.Ino{dir}, st)...)()
-	if err := f.publishBeforeNameChange(ctx, st.Ino, dir); err != nil {
+	change := nameChange{dirs: []meta.Ino{dir}, removed: st.Ino, isRemoval: true}
+	if err := f.flushBeforeNameChange(ctx, change); err != nil {
 		return err
 	}
 
@@ -415,7 +415,7 @@ func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 	_, err := f.locks.Apply(ctx, op)
 	done(err)
 	if err == nil {
-		f.writeOrder.forgetDir(st.Ino)
+		f.writers.forgetDir(st.Ino)
 	}
 	if errors.Is(err, fault.NotEmpty) {
 		f.removalTracker.NoteNotEmpty(threadOf(ctx), st.Ino)
@@ -424,8 +424,7 @@ func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 }
 
 // Rename moves a name, with the rules and flags of meta.Rename. If the rename replaces a file, Rename first flushes the
-// moved file. So after a power cut the name has either the old or the new content. For a free name, see
-// publishBeforeNewName.
+// moved file. So after a power cut the name has either the old or the new content.
 func (f *FS) Rename(
 	ctx context.Context, oldDir meta.Ino, oldName string, newDir meta.Ino, newName string, flags uint32,
 ) error {
@@ -477,9 +476,11 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 		}
 	}
 
-	if target.Ino == 0 {
-		f.publishBeforeNewName(ctx, source.Ino)
-	} else {
+	change := nameChange{dirs: []meta.Ino{op.OldDir, op.NewDir}, named: []meta.Ino{source.Ino}, removed: target.Ino}
+	if op.Flags&meta.RenameExchange != 0 {
+		change.named = append(change.named, target.Ino)
+	}
+	if target.Ino != 0 {
 		err := f.flushBeforeReplace(ctx, source)
 		if err == nil && op.Flags&meta.RenameExchange != 0 {
 			err = f.flushBeforeReplace(ctx, target)
@@ -489,7 +490,7 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 		}
 	}
 
-	if err := f.publishBeforeNameChange(ctx, target.Ino, op.OldDir, op.NewDir); err != nil {
+	if err := f.flushBeforeNameChange(ctx, change); err != nil {
 		return err
 	}
 

@@ -10,7 +10,6 @@ import (
 	"dfs/fs/delegate/journal"
 	"dfs/fs/ledger"
 	"dfs/fs/meta"
-	"dfs/fs/vfs/locking"
 	"dfs/fs/vfs/program"
 	"dfs/fs/vfs/refill"
 	"dfs/fs/writeback"
@@ -46,11 +45,11 @@ type node struct {
 	nameless    atomic.Bool // the file was seen without a name while the log had all locks of this mount
 
 	mu           sync.Mutex
-	file         writeback.File // uncommitted writes; lock with FS.lockNode to change them
-	writeStamp   locking.WriteStamp
-	authors      program.Kind // kinds of the programs that have made the uncommitted changes
-	mappers      program.Kind // kinds of the programs whose handles could ever map the file for writing
-	countedUsage bufferUsage  // what the counters of FS include for this file
+	file         writeback.File          // uncommitted writes; lock with FS.lockNode to change them
+	activeWrites int                     // write calls in progress
+	becameBusy   clock.ChangeBroadcaster // see node.untilBusy
+	mappers      program.Kind            // kinds of the programs whose handles could ever map the file for writing
+	countedUsage bufferUsage             // what the counters of FS include for this file
 	// flushProgress is signalled when a flush ends, begins to wait, or gets the answer to its op.
 	flushProgress    clock.ChangeBroadcaster
 	journalRefs      []journalRecordRef           // the file's journal records that are still needed, in order
@@ -195,10 +194,12 @@ func (n *node) hasUnflushed() bool {
 }
 
 // wasEdited reports whether a program has changed the file's buffer since the node was created.
-func (n *node) wasEdited() bool {
+func (n *node) wasEdited() bool { return n.editCount() > 0 }
+
+func (n *node) editCount() uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.file.EditCount() > 0
+	return n.file.EditCount()
 }
 
 // lockFlush locks n.flushLock, which the caller needs to begin a flush or to truncate the file. Unless it fails,

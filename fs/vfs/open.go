@@ -12,6 +12,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/vfs/locking"
 	"dfs/fs/vfs/loss"
+	"dfs/fs/vfs/program"
 	"dfs/fs/vfs/readahead"
 	"dfs/net/fault"
 )
@@ -54,6 +55,7 @@ type openHandle struct {
 	dir         meta.Ino      // 0 for a file
 	listedIndex atomic.Uint64 // log index of the view from which the directory was last listed
 	mode        OpenMode
+	opener      *program.Program            // nil unless the handle can write and this daemon has opened it
 	sequences   readahead.Sequences         // the sequences of its reads, for the read-ahead
 	lossErrors  loss.HandleErrors           // the lost bytes and locks that its calls must report
 	save        atomic.Pointer[inPlaceSave] // the save that lasts as long as this handle; see joinSave
@@ -152,7 +154,7 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, mode OpenMode) (OpenResult,
 	bypassCache := !mode.Write && (mode.Changing || (mode.RecentlyChanged && attr.Inode.TruncGen > 0))
 	mode.Uncached = mode.Uncached || bypassCache
 
-	result := f.createHandle(n, mode, false)
+	result := f.createHandle(n, mode)
 	if mode.allowsWritableMap() {
 		if err := f.awaitUnannouncedWrites(ctx, n); err != nil {
 			f.Release(result.Handle)
@@ -204,8 +206,8 @@ func (f *FS) checkChangeable(ino meta.Ino) error {
 }
 
 // createHandle returns a new handle of n. The caller has pinned n, and must not unpin it: FS.Release does that when the
-// handle ends. isNew says that this open has created the file.
-func (f *FS) createHandle(n *node, mode OpenMode, isNew bool) OpenResult {
+// handle ends.
+func (f *FS) createHandle(n *node, mode OpenMode) OpenResult {
 	thread := mode.PID
 	if mode.Write && thread != 0 { // the thread may end long before the handle
 		mode.PID = cmp.Or(f.removalTracker.ProcessOf(thread), thread)
@@ -213,8 +215,8 @@ func (f *FS) createHandle(n *node, mode OpenMode, isNew bool) OpenResult {
 
 	h := newFileHandle(n, mode)
 	if mode.Write {
-		h.lossErrors.Opener.Kind = f.programs.Kind(thread)
-		f.noteWriteOpen(n.ino, h.writerKind(), isNew)
+		h.opener = f.programs.Identify(thread)
+		h.lossErrors.Opener.Kind = h.opener.Kind
 	}
 
 	n.mu.Lock()
@@ -304,6 +306,13 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		err = f.secureClose(ctx, h, changesMade)
 	}
 	return report(err)
+}
+
+// changedBesideLock reports whether n is a changed file with write-back caching, in a directory where a program holds an
+// exclusive lock. The close of such a file must wait for the log. The log already has the file's name or truncation, so
+// the lock's next holder might otherwise find the file empty.
+func (f *FS) changedBesideLock(n *node) bool {
+	return f.inNewDir(n) && n.wasEdited() && f.locks.LockedBeside(n.ino)
 }
 
 // flushToLog flushes a file of a new delegated directory (see inNewDir), and waits until the log has its commit.

@@ -94,6 +94,9 @@ type Options struct {
 	HasLease func() bool
 	// Rescued is called when a copy has the late bytes of a file. partial says that it may lack others. nil: no calls.
 	Rescued func(copy meta.Ino, partial bool)
+	// LateLoss is called when the log has refused a change that a task may have seen succeed. It gets the
+	// program.Program.TaskProcess of each such task; 0 stands for any task. nil: no calls.
+	LateLoss func(taskProcesses []uint32)
 	// Dropped is called when accepted bytes of a file are lost. name is one that it once had, or "". nil: no calls.
 	Dropped func(ino meta.Ino, name, why string)
 	// SetNoWriters logs the promise of FS.PromiseNoWriters, or its end.

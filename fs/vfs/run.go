@@ -40,7 +40,7 @@ func (f *FS) Run(ctx context.Context) error {
 			f.delayedFlushes.flushDue()
 		case <-idleTicker.C:
 			f.flushIdle(f.opts.Now())
-			f.pruneWriteOrder(f.opts.Now())
+			f.pruneWriters(f.opts.Now())
 			f.checkSpace()
 			f.quotaAccount.checkNameless()
 			f.locks.Tick()

@@ -166,7 +166,7 @@ func (f *FS) replaySpool(ctx context.Context, ino meta.Ino, spool []byte) error 
 		}
 		p := spool[:size]
 		spool = spool[size:]
-		err = f.modifyFile(ctx, h, func(event writeback.EventContext) bool {
+		err = f.modifyFile(ctx, h, bufferedWrite, func(event writeback.EventContext) bool {
 			event.Applied = index
 			return n.file.Repeat(event, int64(off), p, overtaken)
 		})

@@ -66,7 +66,6 @@ func (f *FS) flushBeforeReplace(ctx context.Context, st meta.Inode) error {
 			return err
 		}
 	}
-	f.tryPublish(ctx, n.ino) // a background flush may have committed the bytes, and its release is still missing
 	return f.losses.Report(loss.Sync, n.ino, nil, f.syncCommitted(ctx, n.ino))
 }
 

@@ -15,18 +15,20 @@ import (
 // noDelegations reports that nothing is delegated.
 type noDelegations struct{}
 
-func (noDelegations) Delegated(meta.Ino) bool                { return false }
-func (noDelegations) InNewDir(meta.Ino) bool                 { return false }
-func (noDelegations) InOldDir(meta.Ino) bool                 { return false }
-func (noDelegations) InWriteBackTree(meta.Ino) bool          { return false }
-func (noDelegations) IsCreationQueued(meta.Ino) bool         { return false }
-func (noDelegations) SlotPrecedesNames(meta.Ino) bool        { return false }
-func (noDelegations) BeginFsync() func()                     { return func() {} }
-func (noDelegations) ReserveSlot(meta.Ino) uint64            { return 0 }
-func (noDelegations) FreeSlot(meta.Ino, uint64)              {}
-func (noDelegations) MarkEnding(meta.Ino)                    {}
-func (noDelegations) WaitLogged(context.Context) error       { return nil }
-func (noDelegations) GiveUp(context.Context, meta.Ino) error { return nil }
+func (noDelegations) Delegated(meta.Ino) bool                          { return false }
+func (noDelegations) InNewDir(meta.Ino) bool                           { return false }
+func (noDelegations) InOldDir(meta.Ino) bool                           { return false }
+func (noDelegations) InWriteBackTree(meta.Ino) bool                    { return false }
+func (noDelegations) IsCreationQueued(meta.Ino) bool                   { return false }
+func (noDelegations) SlotPrecedesNames(meta.Ino) bool                  { return false }
+func (noDelegations) BeginFsync() func()                               { return func() {} }
+func (noDelegations) ReserveSlot(meta.Ino) uint64                      { return 0 }
+func (noDelegations) FreeSlot(meta.Ino, uint64)                        {}
+func (noDelegations) MarkEnding(meta.Ino)                              {}
+func (noDelegations) WaitLogged(context.Context) error                 { return nil }
+func (noDelegations) WaitLoggedFor(context.Context, ...meta.Ino) error { return nil }
+func (noDelegations) HasQueuedOps(meta.Ino) bool                       { return false }
+func (noDelegations) GiveUp(context.Context, meta.Ino) error           { return nil }
 
 // If the log has refused a change in a directory, the next fsync of the directory reports it, once.
 func TestFsyncOfADirectoryReportsRefusedChanges(t *testing.T) {

@@ -2,11 +2,13 @@ package vfs_test
 
 import (
 	"slices"
+	"sync"
 	"testing"
 
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -167,4 +169,44 @@ func TestLateBytesOfATaskStillGoIntoTheirFile(t *testing.T) {
 	f.saveOnA(0, "a")
 
 	f.closeAndExpect("a.bb", "")
+}
+
+// The other mount takes a name while the creation of this mount's file is still queued.
+func TestRefusedChangeIsBlamedOnItsWritersOnly(t *testing.T) {
+	for name, tc := range map[string]struct {
+		loser uint32
+		want  []uint32
+	}{
+		"a task":             {fstest.Task, []uint32{fstest.Task}},
+		"the log's writer":   {fstest.LogWriter, []uint32{fstest.LogWriter}},
+		"a person":           {fstest.Person, nil},
+		"an unknown program": {fstest.Ended, []uint32{0}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			clocktest.Run(t, func(t *testing.T) {
+				var blamed []uint32
+				var mu sync.Mutex
+				d := fstest.NewDrive(t, vfs.Options{Describe: fstest.Describe, LateLoss: func(tasks []uint32) {
+					mu.Lock()
+					defer mu.Unlock()
+					blamed = append(blamed, tasks...)
+				}})
+				t.Cleanup(d.FS.Programs().AddSidecar(fstest.Sidecar))
+				f := &orderFixture{Drive: d, t: t}
+				work := f.mkdir(fstest.Task, meta.Root, "work")
+				f.createClosed(fstest.Task, work, "harmless", resultSize)
+				f.createClosed(tc.loser, work, "result", resultSize)
+
+				must(t, errorOf(d.Meta.Apply(bg, meta.EndDelegation{Session: d.Meta.Session()})))
+				must(t, errorOf(d.Meta.Apply(bg, meta.Create{Dir: work, Name: "result", Type: meta.File})))
+				_ = d.FS.LogClosed(bg) // it reports the refusal
+
+				mu.Lock()
+				defer mu.Unlock()
+				if got := slices.Compact(blamed); !slices.Equal(got, tc.want) {
+					t.Errorf("the loss is blamed on %v, want %v", got, tc.want)
+				}
+			})
+		})
+	}
 }

@@ -37,7 +37,7 @@ func (f *FS) AllUnflushed() map[meta.Ino]bool {
 // unpublished writes (write_order.go). fs/delegate ends the delegation of such an inode only if the inode itself is
 // recalled. The caller may hold any mutex of the mount.
 func (f *FS) InUse(ino meta.Ino) bool {
-	return f.files.hasNode(ino) || f.locks.Reserved(ino) || f.writeOrder.awaitsFlush(ino)
+	return f.files.hasNode(ino) || f.locks.Reserved(ino) || f.writers.awaitsFlush(ino)
 }
 
 // TrackedFiles returns the files that have a node. Besides the open and unflushed ones, these are closed files that

@@ -49,6 +49,7 @@
 //	read, siblings, push            reads, and bytes that are fetched before programs ask for them
 //	write, quota, space, saves      writes, and the room that they need
 //	flush, sync, journal            the way of written bytes to the peers and to disk
+//	barrier, writers, write_order   the flushes that keep writes in order with names, locks and snapshots
 //	conflict, rescue                copies of bytes that cannot go into their file
 //	inherit, spool                  what the next daemon takes over
 //
@@ -64,7 +65,7 @@
 //	          the mu of delegate.Manager, under which it calls FS.InUse
 //	          readahead.Cache.mu, delegationEndQueue.mu, cachePusher.mu, siblingPrefetcher.mu
 //	            the mu of pendingAtimes, flushBacklog, saveBursts, quotaAccount, readahead.Loan,
-//	            saveTable, backgroundGroup, writeOrder, loss; the mutex openFileTable.nodesMu
+//	            saveTable, backgroundGroup, writerTable, loss; the mutex openFileTable.nodesMu
 package vfs
 
 import (
@@ -197,6 +198,10 @@ type Delegations interface {
 	SlotPrecedesNames(ino meta.Ino) bool
 	// WaitLogged returns when all ops that were queued before the call are in the log.
 	WaitLogged(ctx context.Context) error
+	// WaitLoggedFor is WaitLogged for the ops and reserved places of some inodes. It does not report refused ops.
+	WaitLoggedFor(ctx context.Context, inos ...meta.Ino) error
+	// HasQueuedOps reports whether WaitLoggedFor would have to wait for ino.
+	HasQueuedOps(ino meta.Ino) bool
 	// MarkEnding announces that the caller will soon call GiveUp for ino. From now on, a call that changes ino waits
 	// until its op is in the log.
 	MarkEnding(ino meta.Ino)
@@ -273,10 +278,11 @@ type FS struct {
 	removalTracker   *origin.RemovalTracker
 	leaseLosses      atomic.Uint64 // counts lost leases; reset to 0 when a write finds the lease renewed
 	programs         *program.Classifier
-	taskFiles        taskFileSet
 	inherited        inheritedState
 	files            openFileTable
-	writeOrder       writeOrder
+	writers          *writerTable
+
+	writeThroughCallers atomic.Int32 // see WriteThrough
 }
 
 // New returns a file system with its metadata in store and its bytes in blocks. coh decides which state of the metadata
@@ -304,7 +310,7 @@ func New(store meta.Store, blocks BlockPool, coh Coherence, opts Options) *FS {
 	f.pusher.fs = f
 	f.pusher.readCounts = hotspot.NewCounter[fileStretch](countedStretchesMax, pushReadThreshold, pushReadThreshold)
 	f.files = newOpenFileTable(f)
-	f.writeOrder = newWriteOrder()
+	f.writers = newWriterTable()
 	f.quotaAccount = newQuotaAccount(f)
 
 	f.sessions.Store(opts.Session, nil)

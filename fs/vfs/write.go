@@ -35,7 +35,6 @@ func (f *FS) Write(ctx context.Context, id Handle, off int64, p []byte, killPriv
 	if err := f.opts.Leaving(); err != nil {
 		return 0, err
 	}
-	defer f.noteWriter(ctx, id)
 	return f.writeHandle(ctx, id, off, p, killPriv, notMapped)
 }
 
@@ -49,7 +48,6 @@ func (f *FS) WriteMaybeMapped(ctx context.Context, id Handle, off int64, p []byt
 	if err := f.opts.Leaving(); err != nil {
 		return 0, err
 	}
-	defer f.noteWriter(ctx, id)
 	if !h.mode.Read {
 		return f.writeHandle(ctx, id, off, p, killPriv, notMapped)
 	}
@@ -185,6 +183,11 @@ func (f *FS) checkAndWrite(
 // writePart makes room for p in the file's buffer, and copies p into the buffer at off. If off is AtEnd, it appends p.
 func (f *FS) writePart(ctx context.Context, h *openHandle, off int64, p []byte, source writeSource) error {
 	n := h.node
+	if source != fromMap {
+		n.beginWrite()
+		defer n.endWrite()
+	}
+
 	// The kernel would drop refused pages.
 	mayAddToStuck := func() bool { return source != notMapped && f.canBufferMoreStuck(n) }
 	if !mayAddToStuck() {
@@ -217,7 +220,11 @@ func (f *FS) writePart(ctx context.Context, h *openHandle, off int64, p []byte, 
 func (f *FS) copyToBuffer(ctx context.Context, h *openHandle, off int64, p []byte, source writeSource) error {
 	n := h.node
 	applied := f.opts.Applied()
-	return f.modifyFile(ctx, h, func(event writeback.EventContext) (done bool) {
+	kind := bufferedWrite
+	if source == fromMap {
+		kind = mappedWrite
+	}
+	return f.modifyFile(ctx, h, kind, func(event writeback.EventContext) (done bool) {
 		writtenOff := off
 		switch {
 		case off == AtEnd:
@@ -237,9 +244,10 @@ func (f *FS) copyToBuffer(ctx context.Context, h *openHandle, off int64, p []byt
 
 // modifyFile calls fn with the node of h locked. fn changes the file, or returns false if earlier changes must be
 // flushed first. In that case the file is flushed, and fn is called again.
-func (f *FS) modifyFile(ctx context.Context, h *openHandle, fn func(writeback.EventContext) bool) error {
-	author := f.callerOf(ctx, h.mode.PID)
-	kind := f.authorKind(ctx, h, author)
+func (f *FS) modifyFile(
+	ctx context.Context, h *openHandle, kind changeKind, fn func(writeback.EventContext) bool,
+) error {
+	author := f.writerOf(ctx, h)
 	for n := h.node; ; {
 		f.noteRenewedLease()
 		event := f.lockNode(n)
@@ -248,11 +256,7 @@ func (f *FS) modifyFile(ctx context.Context, h *openHandle, fn func(writeback.Ev
 			return locking.RevokedError(n.ino)
 		}
 
-		if threadOf(ctx) == 0 { // mapped pages come through the handle of any program
-			kind |= n.mappers
-		}
-		f.noteAuthors(n, kind)
-		f.locks.Stamp(&n.writeStamp, author, n.file.Idle())
+		f.noteWrite(h, author, kind)
 		done := fn(event)
 		if f.leaseLosses.Load() > 0 {
 			n.file.MarkLate()

@@ -48,55 +48,26 @@ func (f *FS) adoptDelegation(n *node) {
 	}
 }
 
-// FlushWriteBack flushes the closed files in write-back trees. Their commits may still be queued when it returns. It
-// skips stuck bytes, or a full drive would not even let programs remove files.
-func (f *FS) FlushWriteBack(ctx context.Context) (err error) {
-	if f.delegations == nil || ctx.Value(withinFlushKey{}) != nil {
+// LogClosedIn returns when the log has the closed files that include selects. It skips stuck bytes, or a full drive would
+// not even let programs remove files.
+func (f *FS) LogClosedIn(ctx context.Context, include func(meta.Ino) bool) error {
+	if ctx.Value(withinFlushKey{}) != nil {
 		return nil
 	}
-
-	needsFlush := func(n *node) bool { return n.hasAckedUnflushed() && !n.isStuck() }
-	var closed []*node
-	for _, n := range f.files.pinAll() {
-		defer f.files.unpin(n)
-		if needsFlush(n) && f.delegations.InWriteBackTree(n.ino) {
-			closed = append(closed, n)
-		}
-	}
-	if len(closed) == 0 {
-		return nil
-	}
-
-	// This waits for most delayed flushes, which store many files together. Refused ops are reported to their files.
-	f.FlushClosed()
-	_ = f.delegations.WaitLogged(ctx)
-	for _, n := range closed {
-		if err == nil && needsFlush(n) {
-			if flushErr := f.flushNode(ctx, n, flushOptions{skipRelease: true}); needsFlush(n) {
-				err = flushErr
-			}
-		}
-	}
-	return err
+	return f.barrier(ctx, flushScope{files: f.closedFiles(include)}, inLog)
 }
 
 // LogForTasks returns when the log has the closed files of write-back trees, and all queued ops. It fails while closed
 // bytes that a task may have written there are stuck.
 func (f *FS) LogForTasks(ctx context.Context) error {
-	return f.logWriteBack(ctx, func(n *node) bool {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		return n.authors.MayBeTask()
-	})
+	return f.logWriteBack(ctx, func(ino meta.Ino) bool { return f.writers.authors(ino).MayBeTask() })
 }
 
-// logWriteBack is FlushWriteBack, and then waits for the queue. It fails if a closed file of a write-back tree is
-// stuck, and matters to the caller.
-func (f *FS) logWriteBack(ctx context.Context, matters func(*node) bool) error {
-	if err := f.FlushWriteBack(ctx); err != nil {
-		return err
-	}
-	if err := f.delegations.WaitLogged(ctx); err != nil || f.stuckBytes.Load() == 0 {
+// logWriteBack returns when the log has the closed files of write-back trees, and all queued ops. It fails if such a
+// file is stuck, and matters to the caller.
+func (f *FS) logWriteBack(ctx context.Context, matters func(meta.Ino) bool) error {
+	scope := flushScope{files: f.closedFiles(f.delegations.InWriteBackTree), allOps: true}
+	if err := f.barrier(ctx, scope, inLog); err != nil || f.stuckBytes.Load() == 0 {
 		return err
 	}
 
@@ -106,7 +77,7 @@ func (f *FS) logWriteBack(ctx context.Context, matters func(*node) bool) error {
 		stuck := n.file.Stuck() && n.file.Recorded()
 		err := n.file.LastError()
 		n.mu.Unlock()
-		if stuck && f.delegations.InWriteBackTree(n.ino) && matters(n) {
+		if stuck && f.delegations.InWriteBackTree(n.ino) && matters(n.ino) {
 			return err
 		}
 	}

@@ -1,284 +1,185 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
-	"maps"
-	"sync"
-	"time"
+	"slices"
 
 	"dfs/fs/meta"
 	"dfs/fs/vfs/locking"
 	"dfs/fs/vfs/program"
 )
 
-// Programs announce their work with names: they write a file, keep it open, and create "done" or remove a lock
-// directory. So before another mount can see a name change, this mount tries once to publish the files that the calling
-// process and its ancestors have written. Another mount sees a delegated directory only after a recall, so changes in
-// such a directory leave that flush to the recall. DESIGN.md has the reasons.
+// This file has the scope and the target of the flush barrier for each call that orders writes between machines.
+// DESIGN.md has the reasons.
 
-const (
-	deferredFlushMax = 5 * time.Second // a directory waits this long for a recall; then its files are flushed anyway
-	writersMax       = 64              // a file with more writers is flushed, so that they can be forgotten
-)
-
-// writeOrder knows the files that may have unpublished writes, the processes that made them, and the delegated
-// directories whose changes came after them. Each such fact has a sequence number, so that a flush settles only the
-// facts from before its start.
-type writeOrder struct {
-	mu         sync.Mutex // no other mutex is taken under it
-	sequence   uint64     // number of the newest fact
-	files      map[meta.Ino]*unpublishedFile
-	filesByDir map[meta.Ino]int // number of files that have the directory in their dirs
+// nameChange describes a call that creates, removes or moves a name.
+type nameChange struct {
+	dirs      []meta.Ino // whose entries change
+	named     []meta.Ino // existing inodes that get a name
+	removed   meta.Ino   // the inode that an rmdir or a rename removes, or 0
+	isRemoval bool
 }
 
-// unpublishedFile has the facts about one file, each with its sequence number.
-type unpublishedFile struct {
-	writers    map[uint32]uint64   // by process; 0: an unknown one
-	dirs       map[meta.Ino]uint64 // directories that must stay delegated until the file is published
-	deferredAt time.Time           // when dirs got its first entry, or Run last began a flush for them
-}
-
-func newWriteOrder() writeOrder {
-	return writeOrder{files: map[meta.Ino]*unpublishedFile{}, filesByDir: map[meta.Ino]int{}}
-}
-
-// addWriter records a write that is in the file's buffer.
-func (o *writeOrder) addWriter(ino meta.Ino, process uint32) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	file := o.files[ino]
-	if file == nil {
-		file = &unpublishedFile{writers: map[uint32]uint64{}, dirs: map[meta.Ino]uint64{}}
-		o.files[ino] = file
-	}
-	o.sequence++
-	file.writers[process] = o.sequence
-}
-
-// addDirs records that the writes to inos come before a change in dirs.
-func (o *writeOrder) addDirs(inos, dirs []meta.Ino, now time.Time) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for _, ino := range inos {
-		file := o.files[ino]
-		if file == nil { // it was published meanwhile
-			continue
-		}
-		if len(file.dirs) == 0 {
-			file.deferredAt = now
-		}
-
-		o.sequence++
-		for _, dir := range dirs {
-			if file.dirs[dir] == 0 {
-				o.filesByDir[dir]++
-			}
-			file.dirs[dir] = o.sequence
-		}
-	}
-}
-
-// mark returns the number of the newest fact. Call it before the check or flush that settle reports.
-func (o *writeOrder) mark() uint64 {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.sequence
-}
-
-// settle forgets the facts about a file up to mark.
-func (o *writeOrder) settle(ino meta.Ino, mark uint64) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	file := o.files[ino]
-	if file == nil {
-		return
+// flushBeforeNameChange keeps a change of names from overtaking the writes that programs announce with it: those to a
+// file that gets a name, and those of the caller and its ancestors. It fails only if ctx ends.
+func (f *FS) flushBeforeNameChange(ctx context.Context, change nameChange) error {
+	if err := f.tryBarrier(ctx, flushScope{files: change.named}, visible); err != nil {
+		return err
 	}
 
-	maps.DeleteFunc(file.writers, func(_ uint32, sequence uint64) bool { return sequence <= mark })
-	for dir, sequence := range file.dirs {
-		if sequence <= mark {
-			o.removeDirLocked(file, dir)
-		}
-	}
-	if len(file.writers)+len(file.dirs) == 0 {
-		delete(o.files, ino)
-	}
-}
-
-// forgetDir forgets a directory that has been removed.
-func (o *writeOrder) forgetDir(dir meta.Ino) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for _, file := range o.files {
-		if file.dirs[dir] != 0 {
-			o.removeDirLocked(file, dir)
-		}
-	}
-}
-
-func (o *writeOrder) removeDirLocked(file *unpublishedFile, dir meta.Ino) {
-	delete(file.dirs, dir)
-	o.filesByDir[dir]--
-	if o.filesByDir[dir] == 0 {
-		delete(o.filesByDir, dir)
-	}
-}
-
-// awaitsFlush reports whether a change in dir came after writes that may still be unpublished.
-func (o *writeOrder) awaitsFlush(dir meta.Ino) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.filesByDir[dir] > 0
-}
-
-// selectFiles returns the files for which include returns true. It calls include under o.mu.
-func (o *writeOrder) selectFiles(include func(meta.Ino, *unpublishedFile) bool) (inos []meta.Ino) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for ino, file := range o.files {
-		if include(ino, file) {
-			inos = append(inos, ino)
-		}
-	}
-	return inos
-}
-
-// isEmpty reports whether all writes are settled.
-func (o *writeOrder) isEmpty() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return len(o.files) == 0
-}
-
-// noteWriter records that the caller has changed the buffer of a handle's file. Mapped pages are not recorded, because
-// the kernel sends them at any time, and does not say whose they are.
-func (f *FS) noteWriter(ctx context.Context, id Handle) {
-	if h, err := f.files.handle(id); err == nil && h.node != nil && h.mode.Write {
-		f.writeOrder.addWriter(h.node.ino, f.callerOf(ctx, h.mode.PID))
-	}
-}
-
-// publishBeforeNameChange keeps a change of names in dirs from overtaking the caller's earlier writes. removedDir is
-// the inode that an rmdir or a rename removes, or 0. The removal of a directory reveals that it was emptied, so it also
-// follows the writes that came before the changes in there.
-//
-// Only a file's writer gets the error of a flush, so publishBeforeNameChange fails only if ctx ends.
-func (f *FS) publishBeforeNameChange(ctx context.Context, removedDir meta.Ino, dirs ...meta.Ino) error {
-	inos := f.filesBeforeNameChange(ctx, removedDir)
-	if len(inos) == 0 {
+	scope := flushScope{files: f.filesOfCaller(ctx, change.removed), skipBusy: true}
+	scope.files = f.filesShortOf(scope, visible)
+	if len(scope.files) == 0 {
 		return nil
 	}
 
-	// The second check covers a delegation that began to end before addDirs, and so has missed these files.
-	if f.allDelegated(dirs) {
-		f.writeOrder.addDirs(inos, dirs, f.opts.Now())
-		if f.allDelegated(dirs) {
+	// The second check covers a recall or a snapshot that has begun meanwhile, and so has missed these files.
+	if f.mayPostponeFor(change) {
+		for _, ino := range scope.files {
+			f.writers.postpone(ino, change.dirs, f.opts.Now())
+		}
+		if f.mayPostponeFor(change) {
 			return nil
 		}
 	}
-	return await(ctx, f.flushEach(inos, f.publishAndSettle))
+	return f.tryBarrier(ctx, scope, visible)
 }
 
-// filesBeforeNameChange returns the files that publishBeforeNameChange must publish.
-func (f *FS) filesBeforeNameChange(ctx context.Context, removedDir meta.Ino) (inos []meta.Ino) {
-	if f.writeOrder.isEmpty() {
+// filesOfCaller returns the files with unpublished writes of the caller or its ancestors. The removal of a directory
+// reveals that it was emptied, so the files that its changes were waiting for count too.
+func (f *FS) filesOfCaller(ctx context.Context, removedDir meta.Ino) []meta.Ino {
+	if !f.writers.hasUnpublished() {
 		return nil
 	}
 
-	lineage := f.programs.Lineage(threadOf(ctx))
-	ownsAtAnySize := map[meta.Ino]bool{}
-	candidates := f.writeOrder.selectFiles(func(ino meta.Ino, file *unpublishedFile) bool {
+	caller := f.programs.Identify(threadOf(ctx))
+	var doubtful []meta.Ino
+	files := f.writers.selectUnpublished(func(ino meta.Ino, record *writerRecord) bool {
 		closest := program.Unrelated
-		for writer := range file.writers {
-			closest = max(closest, lineage.RelationTo(writer))
+		for process, w := range record.writers {
+			if w.wrote != 0 {
+				closest = max(closest, caller.RelationTo(process))
+			}
 		}
-		if closest == program.Own || file.dirs[removedDir] != 0 {
-			ownsAtAnySize[ino] = true
-			return true
+
+		isOwn := closest == program.Own || record.dirs[removedDir] != 0
+		if !isOwn && closest == program.PossiblyOwn {
+			doubtful = append(doubtful, ino)
 		}
-		return closest == program.PossiblyOwn
+		return isOwn
 	})
 
-	for _, ino := range candidates {
-		if bytes, needed := f.checkUnpublished(ino); needed && (ownsAtAnySize[ino] || bytes <= locking.BulkBytes) {
-			inos = append(inos, ino)
-		}
-	}
-	return inos
+	isBulky := func(ino meta.Ino) bool { return f.bufferOf(ino).bytes > bulkBytes }
+	return append(files, slices.DeleteFunc(doubtful, isBulky)...)
 }
 
-func (f *FS) allDelegated(dirs []meta.Ino) bool {
-	for _, dir := range dirs {
-		if f.delegations == nil || !f.delegations.Delegated(dir) {
+// mayPostponeFor reports whether change is subject to write-back caching. The flush before it can then wait for the
+// recall of its directories.
+func (f *FS) mayPostponeFor(change nameChange) bool {
+	if f.delegations == nil || f.isWriteThrough() {
+		return false
+	}
+	for _, dir := range change.dirs {
+		if !f.delegations.Delegated(dir) || (f.delegations.InOldDir(dir) && !change.isRemoval) {
 			return false
 		}
 	}
 	return true
 }
 
-// checkUnpublished reports whether a file needs a flush before a name changes, and the size of its buffer. If it needs
-// none, its facts are settled. Stuck bytes need none, because another try can take long. Nor does a delegated file,
-// because another mount recalls it before it looks.
-func (f *FS) checkUnpublished(ino meta.Ino) (bytes int64, needed bool) {
-	mark := f.writeOrder.mark()
-	if n := f.files.pinExisting(ino); n != nil {
-		defer f.files.unpin(n)
-		n.mu.Lock()
-		bytes = n.file.Cost()
-		_, unreleased := n.file.Unreleased()
-		needed = (n.file.Unflushed() || unreleased != 0) && !n.file.Stuck()
-		staysDelegated := n.file.Delegated() && !n.file.Flushing() // a flush may end it without the newer writes
-		n.mu.Unlock()
-
-		staysDelegated = staysDelegated && (f.delegations == nil || f.delegations.Delegated(ino))
-		needed = needed && !staysDelegated && !f.inNewDir(n)
-	}
-
-	if !needed {
-		f.writeOrder.settle(ino, mark)
-	}
-	return bytes, needed
-}
-
-// publishAndSettle tries once to publish a file. It settles the file's facts even after a failure, so that no later
-// call or recall waits for the same bytes again.
-func (f *FS) publishAndSettle(ctx context.Context, ino meta.Ino) {
-	mark := f.writeOrder.mark()
-	if _, needed := f.checkUnpublished(ino); !needed || f.opts.CutOff() != nil {
+// FlushBeforeRecall tries once to publish the writes that came before the changes in a delegated directory. Call it
+// after the delegation is marked as ending, and before it ends.
+func (f *FS) FlushBeforeRecall(dir meta.Ino) {
+	if !f.writers.awaitsFlush(dir) {
 		return
 	}
-	if n := f.files.pinExisting(ino); n != nil {
-		defer f.files.unpin(n)
-		_ = f.flushNode(ctx, n, flushOptions{}) // the file's next close or fsync reports an error
-	}
-	f.writeOrder.settle(ino, mark)
+	files := f.writers.selectUnpublished(func(_ meta.Ino, record *writerRecord) bool { return record.dirs[dir] != 0 })
+	_ = f.tryBarrier(f.backgroundCtx, flushScope{files: files, skipBusy: true}, visible) // a stop flushes all files
+	f.writers.forgetDir(dir)
 }
 
-// PublishDeferred tries once to publish the writes that came before the changes in a delegated directory. Call it after
-// the delegation is marked as ending, and before it ends.
-func (f *FS) PublishDeferred(dir meta.Ino) {
-	inos := f.writeOrder.selectFiles(func(_ meta.Ino, file *unpublishedFile) bool { return file.dirs[dir] != 0 })
-	if len(inos) > 0 {
-		_ = await(f.backgroundCtx, f.flushEach(inos, f.publishAndSettle)) // a stop flushes all files itself
-	}
-}
-
-// pruneWriteOrder settles the files that other flushes have published. A file that is written all the time is never
-// found in that state, so it gets a flush of its own when its facts are old or many.
-func (f *FS) pruneWriteOrder(now time.Time) {
-	for _, ino := range f.writeOrder.selectFiles(func(meta.Ino, *unpublishedFile) bool { return true }) {
-		f.checkUnpublished(ino)
-	}
-
-	overdue := f.writeOrder.selectFiles(func(_ meta.Ino, file *unpublishedFile) bool {
-		growing := len(file.dirs) > 0 || len(file.writers) > writersMax
-		if !growing || now.Sub(file.deferredAt).Abs() < deferredFlushMax {
-			return false
+// flushSection tries once to log and publish the changes that an exclusive lock on the file locked may protect. These
+// are all changes that its holders and their descendants have made under it, and the small write-through buffers of
+// other programs. It fails only if ctx ends.
+func (f *FS) flushSection(ctx context.Context, locked meta.Ino, section locking.CriticalSection) error {
+	var ofOthers []meta.Ino
+	files := f.writers.selectAll(func(ino meta.Ino, record *writerRecord) bool {
+		isChanged := false
+		for _, w := range record.writers {
+			if w.changed > section.Since && (ino == locked || w.MayDescendFrom(section.Holders)) {
+				return true
+			}
+			isChanged = isChanged || w.changed > section.Since
 		}
-		file.deferredAt = now
-		return true
+
+		if isChanged {
+			ofOthers = append(ofOthers, ino)
+		}
+		return false
 	})
-	if len(overdue) > 0 {
-		f.flushEach(overdue, f.publishAndSettle)
+
+	for _, ino := range ofOthers {
+		buffer := f.bufferOf(ino)
+		if buffer.isDirty && buffer.bytes <= bulkBytes && (f.delegations == nil || !f.delegations.Delegated(ino)) {
+			files = append(files, ino)
+		}
 	}
+	return f.tryBarrier(ctx, flushScope{files: files}, visible|inLog)
+}
+
+// WriteThrough turns write-back caching off until the caller calls end. Meanwhile every close flushes its file at once,
+// and no barrier postpones a flush.
+func (f *FS) WriteThrough() (end func()) {
+	f.writeThroughCallers.Add(1)
+	return func() { f.writeThroughCallers.Add(-1) }
+}
+
+func (f *FS) isWriteThrough() bool { return f.writeThroughCallers.Load() > 0 }
+
+// LogClosed returns when the log has all changes for which programs were told of success before the call. Written bytes
+// count only if their file has been closed since, or a barrier has postponed their flush. LogClosed ends no delegation.
+func (f *FS) LogClosed(ctx context.Context) error {
+	postponed := f.writers.selectAll(func(_ meta.Ino, record *writerRecord) bool { return record.postponed != 0 })
+	files := append(f.closedFiles(func(meta.Ino) bool { return true }), postponed...)
+	slices.Sort(files)
+	return f.barrier(ctx, flushScope{files: slices.Compact(files), allOps: true, withStuck: true}, inLog)
+}
+
+// LogAll is LogClosed, and also tries to commit the bytes of open files. When ctx ends, the flushes continue in the
+// background.
+func (f *FS) LogAll(ctx context.Context) error {
+	open := f.selectNodes(func(n *node) bool { return n.hasUnflushed() && !n.hasAckedUnflushed() })
+	err := inParallel([]func() error{
+		func() error { return f.LogClosed(ctx) },
+		func() error {
+			_ = f.barrier(ctx, flushScope{files: open, withStuck: true}, visible|inLog) // the next close reports an error
+			return ctx.Err()
+		},
+	})
+	return cmp.Or(err, f.LogClosed(ctx))
+}
+
+// closedFiles returns the files with uncommitted changes for which a call has reported success, if include selects them.
+// It takes the lock of each node. So a close that began before WriteThrough has reserved the place of its commit in the
+// queue of ops by then.
+func (f *FS) closedFiles(include func(meta.Ino) bool) []meta.Ino {
+	return f.selectNodes(func(n *node) bool { return n.hasAckedUnflushed() && include(n.ino) })
+}
+
+func (f *FS) selectNodes(include func(*node) bool) (inos []meta.Ino) {
+	for _, n := range f.files.pinAll() {
+		if include(n) {
+			inos = append(inos, n.ino)
+		}
+		f.files.unpin(n)
+	}
+	return inos
+}
+
+// hasAckedUnflushed reports whether n has uncommitted changes for which a close or another call has reported success.
+func (n *node) hasAckedUnflushed() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.file.Unflushed() && (n.file.Recorded() || (n.writers == 0 && !n.file.Failing()))
 }

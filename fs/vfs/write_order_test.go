@@ -4,10 +4,14 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/fs/fstest"
+	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/net/clock/clocktest"
@@ -250,6 +254,251 @@ func TestBusyFileDoesNotKeepADirectoryInUse(t *testing.T) {
 
 		if f.FS.InUse(dir) {
 			t.Error("the directory still waits for a flush")
+		}
+	})
+}
+
+// loggedSize returns the size that the log gives a name, or -1. Like a snapshot, it recalls nothing.
+func (f *orderFixture) loggedSize(dir meta.Ino, name string) int64 {
+	f.t.Helper()
+	v, err := f.Meta.At(0)
+	must(f.t, err)
+	defer v.Close()
+	st, err := v.Lookup(dir, name)
+	if err != nil {
+		return -1
+	}
+	return st.Size
+}
+
+func (f *orderFixture) wantLogged(dir meta.Ino, name string, want int) {
+	f.t.Helper()
+	if got := f.loggedSize(dir, name); got != int64(want) {
+		f.t.Errorf("the log gives %s the size %d, want %d", name, got, want)
+	}
+}
+
+// create creates a file for a thread, writes size bytes, and leaves it open.
+func (f *orderFixture) create(thread uint32, dir meta.Ino, name string, size int) vfs.Handle {
+	f.t.Helper()
+	ctx := fstest.ContextOfThread(thread)
+	_, opened, err := f.FS.Create(ctx, vfs.Caller{}, dir, name, 0o644, vfs.OpenMode{Write: true, PID: thread}, nil)
+	must(f.t, err)
+	must(f.t, errorOf(f.FS.Write(ctx, opened.Handle, 0, make([]byte, size), false)))
+	return opened.Handle
+}
+
+func (f *orderFixture) createClosed(thread uint32, dir meta.Ino, name string, size int) {
+	f.t.Helper()
+	handle := f.create(thread, dir, name, size)
+	must(f.t, f.FS.Flush(fstest.ContextOfThread(thread), handle))
+	f.FS.Release(handle)
+}
+
+const resultSize = 5000
+
+func TestWriteThroughNameChangeLogsAnOpenNewFile(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		f := newOrderFixture(t)
+
+		f.create(job, meta.Root, "result", resultSize)
+		f.mkdir(job, meta.Root, "done")
+
+		f.wantLogged(meta.Root, "result", resultSize)
+	})
+}
+
+func TestSnapshotFlushLogsTheWritesThatANameHasFollowed(t *testing.T) {
+	for _, isFileNew := range []bool{false, true} {
+		clocktest.Run(t, func(t *testing.T) {
+			f := newOrderFixture(t)
+			work := f.mkdir(job, meta.Root, "work")
+			dir := map[bool]meta.Ino{false: meta.Root, true: work}[isFileNew]
+			f.create(job, dir, "result", resultSize)
+			f.mkdir(job, work, "done")
+			f.create(stranger, work, "unannounced", resultSize)
+
+			must(t, f.FS.LogClosed(bg))
+
+			f.wantLogged(dir, "result", resultSize)
+			f.wantLogged(work, "unannounced", 0)
+		})
+	}
+}
+
+func TestNothingIsPostponedDuringASnapshot(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		f := newOrderFixture(t)
+		work := f.mkdir(job, meta.Root, "work")
+		defer f.FS.WriteThrough()()
+
+		f.create(job, work, "result", resultSize)
+		f.write(job, "line")
+		f.mkdir(job, work, "done")
+
+		f.wantLogged(work, "result", resultSize)
+		f.wantLogged(meta.Root, "log", len("line"))
+	})
+}
+
+func TestSnapshotFlushFailsWithoutThePostponedWrites(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		f := newOrderFixture(t)
+		work := f.mkdir(job, meta.Root, "work")
+		f.create(job, work, "result", resultSize)
+		f.mkdir(job, work, "done")
+		f.Blocks.OnWrite = func([]byte) error { return fault.Unreachable }
+
+		requireKind(t, f.FS.LogClosed(bg), fault.Unreachable)
+	})
+}
+
+func TestEndOfExclusiveLockLogsWriteBackChanges(t *testing.T) {
+	exclusive := lock.Lock{Owner: lock.Owner{ID: 1}, PID: shell, Whole: true, Write: true, End: lock.EndOfAll}
+	shared := exclusive
+	shared.Write = false
+
+	for name, end := range map[string]func(*orderFixture) error{
+		"unlock":    func(f *orderFixture) error { return f.FS.Locks().Unlock(bg, f.handle, exclusive) },
+		"downgrade": func(f *orderFixture) error { return f.FS.Locks().Lock(bg, f.handle, shared, false, nil) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			clocktest.Run(t, func(t *testing.T) {
+				f := newOrderFixture(t)
+				work := f.mkdir(job, meta.Root, "work")
+				must(t, f.FS.Locks().Lock(bg, f.handle, exclusive, false, nil))
+				f.createClosed(job, work, "closed", resultSize)
+				f.create(job, work, "open", 300<<10)
+				f.create(stranger, work, "unrelated", resultSize)
+				must(t, f.FS.Rename(fstest.ContextOfThread(job), work, "closed", work, "renamed", 0))
+
+				must(t, end(f))
+
+				f.wantLogged(work, "renamed", resultSize)
+				f.wantLogged(work, "open", 300<<10)
+				if got := f.loggedSize(work, "unrelated"); got > 0 {
+					t.Errorf("the log has %d bytes of another program", got)
+				}
+			})
+		})
+	}
+}
+
+func TestUnlockLogsOnlyNameChangesOfItsHolder(t *testing.T) {
+	for thread, wantLogged := range map[uint32]bool{job: true, stranger: false} {
+		clocktest.Run(t, func(t *testing.T) {
+			f := newOrderFixture(t)
+			work := f.mkdir(job, meta.Root, "work")
+			exclusive := lock.Lock{Owner: lock.Owner{ID: 1}, PID: shell, Whole: true, Write: true, End: lock.EndOfAll}
+			must(t, f.FS.Locks().Lock(bg, f.handle, exclusive, false, nil))
+			f.mkdir(thread, work, "done")
+
+			must(t, f.FS.Locks().Unlock(bg, f.handle, exclusive))
+
+			if isLogged := f.loggedSize(work, "done") >= 0; isLogged != wantLogged {
+				t.Errorf("the change of thread %d is logged: %v, want %v", thread, isLogged, wantLogged)
+			}
+		})
+	}
+}
+
+// slowCopy is a file whose flushes wait until the test lets them finish.
+type slowCopy struct {
+	*orderFixture
+	finishFlushes func()
+}
+
+func newSlowCopy(t *testing.T) slowCopy {
+	f := newOrderFixture(t)
+	runInBackground(t, f.FS)
+	synctest.Wait() // until then callers flush by themselves
+	linkIsFree := make(chan struct{})
+	f.Blocks.OnWrite = func([]byte) error {
+		<-linkIsFree
+		return nil
+	}
+
+	c := slowCopy{f, sync.OnceFunc(func() { close(linkIsFree) })}
+	t.Cleanup(c.finishFlushes)
+	return c
+}
+
+// fillBuffer starts a write that waits for space in the buffer.
+func (c slowCopy) fillBuffer() {
+	go func() {
+		_, _ = c.FS.Write(fstest.ContextOfThread(jobThread), c.handle, 1<<20, make([]byte, 33<<20), false)
+	}()
+	synctest.Wait()
+}
+
+// start calls fn in the background, and returns a function that reports whether it has returned.
+func (c slowCopy) start(fn func()) (hasReturned func() bool) {
+	var returned atomic.Bool
+	go func() {
+		fn()
+		returned.Store(true)
+	}()
+	return func() bool {
+		time.Sleep(500 * time.Millisecond)
+		return returned.Load()
+	}
+}
+
+func TestNameChangeStopsWaitingForALargeFileThatIsBeingWritten(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		c := newSlowCopy(t)
+		c.write(job, strings.Repeat("x", 1<<20))
+
+		hasReturned := c.start(func() { c.mkdir(job, meta.Root, "first") })
+		if hasReturned() {
+			t.Error("mkdir has not waited for a finished write")
+		}
+		c.fillBuffer()
+		if !hasReturned() {
+			t.Error("mkdir still waits after a write has begun")
+		}
+		if !c.start(func() { c.mkdir(job, meta.Root, "second") })() {
+			t.Error("mkdir waits during a write")
+		}
+
+		c.finishFlushes()
+		synctest.Wait()
+		c.mkdir(job, meta.Root, "done")
+		c.wantLogged(meta.Root, "log", 34<<20)
+	})
+}
+
+func TestRecallOfADirectoryDoesNotWaitForALargeFileThatIsBeingWritten(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		c := newSlowCopy(t)
+		work := c.mkdir(job, meta.Root, "work")
+		c.write(job, strings.Repeat("x", 1<<20))
+		c.mkdir(job, work, "done")
+		c.fillBuffer()
+
+		if !c.start(func() { c.look(work, "done") })() {
+			t.Error("the other mount waits for the copy")
+		}
+		c.finishFlushes()
+		synctest.Wait()
+	})
+}
+
+func TestRenameWaitsForItsOwnFileDuringAWrite(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		c := newSlowCopy(t)
+		c.fillBuffer()
+
+		hasReturned := c.start(func() {
+			must(t, c.FS.Rename(fstest.ContextOfThread(job), meta.Root, "log", meta.Root, "renamed", 0))
+		})
+		if hasReturned() {
+			t.Error("the rename has not waited for its file")
+		}
+
+		c.finishFlushes()
+		if !hasReturned() {
+			t.Error("the rename still waits")
 		}
 	})
 }

@@ -13,6 +13,15 @@ import (
 	"dfs/net/fault"
 )
 
+// createFiles creates all files before any is written, because a creation flushes the earlier writes.
+func createFiles(t *testing.T, fs *vfs.FS, names ...string) map[string]vfs.Handle {
+	handles := map[string]vfs.Handle{}
+	for _, name := range names {
+		_, handles[name] = createFile(t, fs, name)
+	}
+	return handles
+}
+
 // A writer does not get NoSpace because another writer has taken the room that it made.
 func TestWriteSucceedsIfAnotherTakesItsBufferRoom(t *testing.T) {
 	opts := vfs.Options{DirtyBytes: 160 << 10, FileBytes: 80 << 10}
@@ -22,8 +31,7 @@ func TestWriteSucceedsIfAnotherTakesItsBufferRoom(t *testing.T) {
 	fs := d.NewPlainFSOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, opts)
 	_, writer := createFile(t, fs, "writer")
 	_, rival := createFile(t, fs, "rival")
-	for _, name := range []string{"a", "b", "c", "d", "e"} {
-		_, h := createFile(t, fs, name)
+	for _, h := range createFiles(t, fs, "a", "b", "c", "d", "e") {
 		writeString(t, fs, h, 0, strings.Repeat("x", 25<<10))
 	}
 
@@ -54,21 +62,21 @@ func TestMakingBufferRoomSkipsFailingFiles(t *testing.T) {
 		return nil
 	}
 
-	createAndWrite := func(name string, size int) error {
-		_, h := createFile(t, d.FS, name)
-		_, err := d.FS.Write(bg, h, 0, []byte(strings.Repeat(name, size)), false)
+	handles := createFiles(t, d.FS, "a", "b", "c", "d", "e")
+	write := func(name string, size int) error {
+		_, err := d.FS.Write(bg, handles[name], 0, []byte(strings.Repeat(name, size)), false)
 		return err
 	}
 
-	must(t, createAndWrite("a", 7<<10))
-	must(t, createAndWrite("b", 6<<10))
-	must(t, createAndWrite("c", 7<<10))
+	must(t, write("a", 7<<10))
+	must(t, write("b", 6<<10))
+	must(t, write("c", 7<<10))
 
 	failingFiles = "ac"
-	if err := createAndWrite("d", 7<<10); !errors.Is(err, fault.Damaged) {
+	if err := write("d", 7<<10); !errors.Is(err, fault.Damaged) {
 		t.Errorf("where nothing can be flushed: %v", err)
 	}
-	if err := createAndWrite("e", 7<<10); err == nil || !strings.Contains(err.Error(), fault.Damaged.String()) {
+	if err := write("e", 7<<10); err == nil || !strings.Contains(err.Error(), fault.Damaged.String()) {
 		t.Errorf("where nothing could be flushed before: %v, without the cause", err)
 	}
 }

@@ -270,7 +270,7 @@ func (r *cellRunner) runStep(step promise.Step, startedAt time.Time) (err error)
 		return f.Unlock(f.rangeLock(0, 3, false))
 	case "succeed": // homes have no sidecar, which makes this request before it reports a success
 		return r.writer.Ctl(func(ctx context.Context, n *node.Node) error {
-			return n.CachePinService.Mounted.LogWriteBack(ctx, time.Since(startedAt))
+			return n.CachePinService.Mounted.LogWriteBack(ctx, time.Since(startedAt), nil)
 		})
 	}
 	return errors.New("unknown step")

@@ -313,6 +313,7 @@ var (
 	_ worker.FileLossReporter       = taskProcess{}
 	_ worker.MemoryUser             = taskProcess{}
 	_ worker.NoteKeeper             = taskProcess{}
+	_ worker.PIDReporter            = taskProcess{}
 	_ worker.Signaler               = taskProcess{}
 )
 

@@ -180,6 +180,7 @@ func (w *workerProcess) Thaw() error         { return w.limits.Thaw() }
 func (w *workerProcess) Signal(string) error { return errNoSignals }
 func (w *workerProcess) Terminate() error    { return errNoSignals }
 func (w *workerProcess) Kill()               { w.cmd.Process.Kill() }
+func (w *workerProcess) PID() int            { return w.cmd.Process.Pid }
 func (w *workerProcess) CPU() time.Duration  { return w.totalCPU() - w.cpuAtStart }
 
 // totalCPU returns the CPU time of the worker since its start.

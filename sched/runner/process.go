@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -37,6 +38,7 @@ type Process struct {
 
 	mu           sync.Mutex     // may be held during system calls on procs, but never while waiting for the program
 	procs        processControl // nil before its processes start and after they end
+	pids         []uint32       // of all values that procs has had
 	cpuSpent     time.Duration
 	killCause    ExitCause // why the attempt is being killed; Exited if it is not
 	killReason   string
@@ -63,6 +65,7 @@ type processControl interface {
 	Terminate() error         // sends TERM to all processes; errNoSignals as above
 	Kill()                    // does not wait
 	CPU() time.Duration
+	PID() int // of the first process, which is a child of this one
 }
 
 var errNoSignals = errors.New("cannot receive signals")
@@ -135,6 +138,21 @@ func (p *Process) finish(out Outcome) {
 func (p *Process) Wait() Outcome {
 	<-p.done
 	return p.result
+}
+
+// PIDs returns the children of this process that have worked for the attempt, including the writers of its logs. Call it
+// after Wait.
+func (p *Process) PIDs() []uint32 {
+	p.mu.Lock()
+	pids := slices.Clone(p.pids)
+	p.mu.Unlock()
+
+	for _, log := range []*attemptLog{p.stdout.log, p.stderr.log} {
+		if log != nil && log.writer != nil {
+			pids = append(pids, log.writer.PIDs()...)
+		}
+	}
+	return pids
 }
 
 // Kill ends the attempt and returns when none of its processes is left. This takes less than a second, unless a process
@@ -278,6 +296,7 @@ func (p *Process) attach(procs processControl) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.procs = procs
+	p.pids = append(p.pids, uint32(procs.PID()))
 	switch {
 	case p.killCause != Exited || p.lingerIsOver:
 		procs.Kill()

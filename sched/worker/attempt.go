@@ -249,7 +249,7 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 
 	w.publishOutDir(ctx, a, &job, op)
 	if op.OK() && job.seesDrive() {
-		if err := w.logWriteBack(ctx, startedAt); err != nil { // not the program's failure, so it may be tried again
+		if err := w.logWriteBack(ctx, proc, startedAt); err != nil { // not the program's failure, so it may run again
 			markRefused(op, fault.Wrap(w.opts.Daemon.Self(), err))
 			op.NoRetry = false
 		}
@@ -262,10 +262,15 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 
 // logWriteBack returns nil when the log has the changes that an attempt has made in trees with commit=writeback.
 // Otherwise a power cut could lose the files of a task that has succeeded.
-func (w *Worker) logWriteBack(ctx context.Context, startedAt time.Duration) error {
+func (w *Worker) logWriteBack(ctx context.Context, proc Process, startedAt time.Duration) error {
+	var processes []uint32
+	if reporter, ok := proc.(PIDReporter); ok {
+		processes = reporter.PIDs()
+	}
+
 	for w.opts.LogWriteBack != nil {
 		opCtx, cancel := context.WithTimeout(ctx, opTimeout)
-		err := w.opts.LogWriteBack(opCtx, w.clock()-startedAt)
+		err := w.opts.LogWriteBack(opCtx, w.clock()-startedAt, processes)
 		cancel()
 
 		switch fault.KindOf(err) {

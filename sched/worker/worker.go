@@ -68,7 +68,7 @@ type Options struct {
 	// MountHealth is link.Remote.MountHealth. If it is nil, no outage harms the mount.
 	MountHealth func(ctx context.Context, withFiles bool) (link.MountHealth, error)
 	// LogWriteBack is link.Remote.LogWriteBack. It may be nil.
-	LogWriteBack func(ctx context.Context, age time.Duration) error
+	LogWriteBack func(ctx context.Context, age time.Duration, processes []uint32) error
 
 	AddedAge time.Duration // for tests: attempts get the extensions of so much older ones
 }
@@ -109,6 +109,12 @@ type MissingRuntimeReporter interface {
 	// LackedRuntime reports whether the program failed because this machine lacks a runtime, before the program had any
 	// effect. It is then safe to run the task on another machine. Call LackedRuntime after Wait.
 	LackedRuntime() bool
+}
+
+// PIDReporter is a Process that knows by which processes the mount recognises its changes.
+type PIDReporter interface {
+	// PIDs returns the children of this process that have worked for the attempt. Call PIDs after Wait.
+	PIDs() []uint32
 }
 
 // FileLossReporter is a Process that fails if its program leaves files that are lost with the attempt.

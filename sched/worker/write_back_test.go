@@ -25,7 +25,7 @@ func TestSuccessWaitsForWriteBackTrees(t *testing.T) {
 			host.stop()
 			host.mount = "/dfs"
 			host.adjustOptions = func(opts *Options) {
-				opts.LogWriteBack = func(context.Context, time.Duration) error {
+				opts.LogWriteBack = func(context.Context, time.Duration, []uint32) error {
 					if !answered.Load() {
 						return fault.Busy
 					}

@@ -15,7 +15,7 @@ type Mount interface {
 	Failures() uint64
 	HasRecovered() bool
 	UnsettledFiles() []uint64
-	LogWriteBack(ctx context.Context, age time.Duration) error
+	LogWriteBack(ctx context.Context, age time.Duration, processes []uint32) error
 }
 
 var _ link.MountWatcher = (*SidecarBackend)(nil)
@@ -31,8 +31,8 @@ func (p *SidecarBackend) MountHealth(withFiles bool) link.MountHealth {
 }
 
 // LogWriteBack implements link.MountWatcher.
-func (p *SidecarBackend) LogWriteBack(ctx context.Context, age time.Duration) error {
-	return p.Mount.LogWriteBack(ctx, age)
+func (p *SidecarBackend) LogWriteBack(ctx context.Context, age time.Duration, processes []uint32) error {
+	return p.Mount.LogWriteBack(ctx, age, processes)
 }
 
 type clientProcessKey struct{}

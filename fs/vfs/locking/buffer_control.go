@@ -16,7 +16,7 @@ import (
 //	a request, after a delayed or stuck flush      Commit; if that fails, no lock is granted
 //	  for a presence lock                          the same for the delayed flushes of the database's data files
 //	an unlock, or a lock becomes shared            Publish
-//	  of an exclusive lock                         TryPublish of the other files that were changed meanwhile
+//	  of an exclusive lock                         FlushSection, at once or when its reservation ends
 //	an unlock of a presence lock                   Flush of the mapped database's data files
 //	an unlock whose Publish or Flush fails         FailHandles, if it is the explicit unlock of a range
 //	  while its owner has an exclusive lock        DropUnclosed
@@ -43,11 +43,12 @@ type FileFlusher interface {
 	Commit(ctx context.Context, ino meta.Ino) error
 	// Flush flushes a file, and returns when every mount sees the bytes.
 	Flush(ctx context.Context, ino meta.Ino) error
-	// Publish is Flush, but skips a delegated file whose flushes work. Another mount recalls it before it looks.
+	// Publish is Flush, but skips a file with write-back caching whose flushes work. Another mount recalls it first.
 	Publish(ctx context.Context, ino meta.Ino) error
-	// TryPublish begins a Publish of each file, but skips stuck bytes, and leaves an error to the file's writer. The
-	// channel is closed when each file has had its try.
-	TryPublish(inos []meta.Ino) <-chan struct{}
+	// FlushSection tries once to bring the changes that an exclusive lock on a file may protect into the log, and to
+	// make every mount see them. It skips stuck bytes, does nothing while the mount is cut off, and leaves an error to
+	// the file's writer. It fails only if ctx ends.
+	FlushSection(ctx context.Context, locked meta.Ino, section CriticalSection) error
 	// Background is MountDependencies.Go for work on an open file. The file's WriteBufferStatus lasts until fn has
 	// returned.
 	Background(ino meta.Ino, fn func(context.Context))

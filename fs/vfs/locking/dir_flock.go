@@ -161,7 +161,7 @@ func (m *Manager) findLocker(h *dirHandle, writer uint32) uint32 {
 	}
 
 	if !h.wasLocked || len(suspects) == 0 {
-		h.checkedFor = append(h.checkedFor[max(len(h.checkedFor)+1-processesMax, 0):], writer)
+		h.checkedFor = append(h.checkedFor[max(len(h.checkedFor)+1-holdersMax, 0):], writer)
 	}
 	return 0
 }

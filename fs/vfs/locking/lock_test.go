@@ -48,21 +48,17 @@ func TestLockShowsWritesOfTheLastHolder(t *testing.T) {
 	}
 }
 
-// An unlock does not flush a delegated file, because other mounts recall it before they look.
-func TestUnlockOfADelegatedFileCostsOneOp(t *testing.T) {
+// A recall would not help the next holder if this mount is disconnected by then.
+func TestUnlockFlushesADelegatedFile(t *testing.T) {
 	mounts := vfstest.NewMountPair(t)
-	ino, h := createFile(t, mounts.B, "f")
+	_, h := createFile(t, mounts.B, "f")
 	must(t, mounts.B.Locks().Lock(bg, h, exclusiveLock(1), false, nil))
 	writeString(t, mounts.B, h, 0, "bytes")
+
 	must(t, mounts.B.Locks().Unlock(bg, h, exclusiveLock(1)))
-	if mounts.B.DirtyBytes() == 0 {
-		t.Fatal("flushed")
-	}
-	if n := mounts.Ops.Load(); n != 2 {
-		t.Fatalf("%d ops", n)
-	}
-	if s := readContent(t, mounts.A, ino); s != "bytes" {
-		t.Fatalf("%q", s)
+
+	if got := mounts.B.DirtyBytes(); got != 0 {
+		t.Errorf("%d bytes are unflushed, want 0", got)
 	}
 }
 

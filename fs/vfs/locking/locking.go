@@ -12,9 +12,6 @@
 // also covers other files (critical_section.go). A lock is granted only under a lease, and after this mount's kernel
 // has dropped everything older than the grant.
 //
-// A file that is delegated to this mount is not flushed with an unlock: another mount that looks at it recalls the
-// delegation first.
-//
 // If the flush of an unlock fails, the unclosed bytes that the lock has protected are dropped. A later flush would
 // write them over those of the next holder.
 //
@@ -95,6 +92,7 @@ func New(mount MountDependencies, buffers BufferControl, opts Options) *Manager 
 
 	m := &Manager{lockRegistry: newLockRegistry(), opts: opts, mount: mount, buffers: buffers}
 	m.ledger = mount.Ledger
+	m.changeMark = mount.ChangeMark
 	m.reservations = newReservationTable(m)
 	m.fences = fenceSet{manager: m, mount: &m.mount, candidates: map[Handle]fenceCandidate{}}
 	m.openDirs = openDirTable{byIno: map[meta.Ino]*openDir{}, byHandle: map[Handle]*OpenFile{}}
@@ -102,12 +100,13 @@ func New(mount MountDependencies, buffers BufferControl, opts Options) *Manager 
 	return m
 }
 
-// Tick starts the background work that is due: it sends queued unlocks, and ends unused reservations and the orphans
-// of ended processes. Call it several times a second.
+// Tick starts the background work that is due: it sends queued unlocks and postponed flushes, and ends unused
+// reservations and the orphans of ended processes. Call it several times a second.
 func (m *Manager) Tick() {
 	if m.hasQueuedUnlocks() {
 		m.mount.Go(m.sendQueuedUnlocks)
 	}
+	m.startOwedFlushes()
 	if len(m.reservations.keys()) > 0 {
 		m.mount.Go(m.reservations.expire)
 	}

@@ -15,7 +15,7 @@ import (
 // BufferControl for that. All parts but the Ledger are required.
 //
 // Only functions with a context wait for the network, and Go may run its function at once. During calls, the Manager
-// holds no mutex but those of recovery. The exceptions are Ledger and Now, which must not call the Manager.
+// holds no mutex but those of recovery. The exceptions are Ledger, ChangeMark and Now, which must not call the Manager.
 type MountDependencies struct {
 	HandleTable
 	WriteBuffers
@@ -35,6 +35,9 @@ type MountDependencies struct {
 	CutOff func() error
 	// AwaitOldPages waits until the kernel has no page of an inherited handle's file from before this daemon.
 	AwaitOldPages func(context.Context) error
+
+	// ChangeMark returns the number of the newest change that a program has made. It takes no mutex.
+	ChangeMark func() uint64
 
 	// Thread returns the thread that has made a request, or 0.
 	Thread func(request context.Context) uint32
@@ -89,8 +92,6 @@ type WriteBuffers interface {
 	Status(ino meta.Ino) WriteBufferStatus
 	// BufferedSize returns the size that this mount's recent changes alone give a file.
 	BufferedSize(ino meta.Ino) int64
-	// DirtyFiles returns the files with changes that other mounts may not see yet.
-	DirtyFiles() []DirtyFile
 }
 
 // WriteBufferStatus describes the buffer and the name of one file.
@@ -100,13 +101,6 @@ type WriteBufferStatus struct {
 	WaitsForRoom bool // it refuses them because it is full
 	HadName      bool // the mount has seen it under a name
 	Unlinked     bool // it was seen without a name while the log had all locks of this mount
-}
-
-// DirtyFile is a file with changes that other mounts may not see yet.
-type DirtyFile struct {
-	Ino   meta.Ino
-	Bytes int64 // in its buffer
-	Stamp WriteStamp
 }
 
 // StateReader reads the newest applied metadata, even if it is not released yet.

@@ -285,6 +285,7 @@ func (reg *lockRegistry) adoptOwner(h holderKey, owner *ownerState) {
 // grants no further lock, and Tick hands it over.
 func (r *reservationTable) inheritReservation(k reservationKey, owners map[holderKey]*ownerState) {
 	reservation := &fileReservation{session: r.mount.Session(), kind: delegated, handoverPending: true}
+	reservation.unflushedSection = unknownSection()
 	for holder, owner := range owners {
 		if holder.ino == k.ino && holder.whole == k.whole {
 			for _, l := range owner.table.Held {

@@ -22,11 +22,11 @@ type lockRegistry struct {
 	sendLock         chan struct{}                    // a lock: its holder sends the queued unlocks
 	unconfirmed      atomic.Pointer[unconfirmedLocks] // nil while the log has all locks; changed under mu
 	waiters          atomic.Int32                     // see Manager.Waiters
-	lastSection      atomic.Uint64                    // number of the newest criticalSection
 	grantsStopped    atomic.Bool                      // see Manager.StopGranting
 	sawForeignDBLock sync.Map                         // has handles as keys; see Manager.checkNoForeignDBLock
 	invalidMaps      sync.Map                         // has inodes as keys; see lockRegistry.isMapInvalid
 	ledger           *ledger.Ledger
+	changeMark       func() uint64 // see MountDependencies.ChangeMark
 	lockedDirs       lockedDirSet
 
 	mu              sync.Mutex
@@ -50,7 +50,7 @@ type ownerKey struct {
 // ownerState is the state of one owner that may have locks on a file.
 type ownerState struct {
 	grantCount     uint64                    // number of locks granted so far
-	section        uint64                    // number of the criticalSection of its exclusive locks
+	exclusiveSince uint64                    // CriticalSection.Since of its exclusive locks
 	holdsLocks     bool                      // it was granted locks, and has not given up all
 	activeRequests int                       // its requests in progress
 	handles        map[Handle]*ledger.Record // open handles through which it has asked for locks
@@ -223,7 +223,7 @@ func (reg *lockRegistry) endRequest(req *lockRequest, granted bool) bool {
 	owner.activeRequests--
 	if granted {
 		if req.lock.Write && !slices.ContainsFunc(owner.table.Held, isExclusive) {
-			owner.section = reg.lastSection.Add(1)
+			owner.exclusiveSince = reg.changeMark()
 		}
 		owner.recordGrant(req.lock)
 		owner.lockedWhileWritable = owner.lockedWhileWritable || !req.offline

@@ -60,8 +60,8 @@ type fileReservation struct {
 	changeDone      chan struct{} // not nil while it is being made or handed over; closed afterwards
 	handoverPending bool          // it must be handed over, so no more locks are granted here
 
-	unflushedSection criticalSection // covers the exclusive locks that have ended here
-	flushDone        <-chan struct{} // see flushReserved
+	unflushedSection CriticalSection // covers the exclusive locks that have ended here
+	flushDone        <-chan error    // see flushReserved
 
 	kind         reservationKind
 	presenceLock lock.Lock // the lock of a mapped database to which it is tied, if Valid
@@ -84,6 +84,7 @@ type reservationTable struct {
 	usedByOthersAt map[reservationKey]time.Time    // see contentionBackoff; at most reservationsMax
 	histories      map[reservationKey]*lockHistory // at most historiesMax
 	opsInFlight    map[reservationKey]int          // locks and unlocks on their way to the log
+	owedFlushes    map[meta.Ino]CriticalSection    // see oweFlushLocked
 	opsReturned    clock.ChangeBroadcaster         // signalled when the last of them for some key has returned
 }
 
@@ -94,6 +95,7 @@ func newReservationTable(m *Manager) reservationTable {
 		byKey:          map[reservationKey]*fileReservation{},
 		usedByOthersAt: map[reservationKey]time.Time{},
 		opsInFlight:    map[reservationKey]int{},
+		owedFlushes:    map[meta.Ino]CriticalSection{},
 		histories:      map[reservationKey]*lockHistory{},
 	}
 }
@@ -251,15 +253,18 @@ func (r *reservationTable) updateIfGranting(k reservationKey, fn func(*fileReser
 
 // forgetAll forgets all reservations, because their session has ended.
 func (r *reservationTable) forgetAll() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	clear(r.byKey)
+	for _, k := range r.keys() {
+		r.forget(k)
+	}
 }
 
 // forget forgets a reservation whose locks are lost.
 func (r *reservationTable) forget(k reservationKey) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if reservation := r.byKey[k]; reservation != nil {
+		r.oweFlushLocked(k.ino, reservation)
+	}
 	delete(r.byKey, k)
 }
 
@@ -391,7 +396,7 @@ func (res *fileReservation) locksMax() int {
 	return tiedLocksMax
 }
 
-// postponesFlushes reports whether the flushes at the end of a criticalSection wait until the reservation ends.
+// postponesFlushes reports whether the flushes at the end of a CriticalSection wait until the reservation ends.
 func (res *fileReservation) postponesFlushes() bool { return res.kind != earned }
 
 // reserve returns a new tied or delegated reservation for a request, or nil if neither can be made.

@@ -30,15 +30,17 @@ func (d *fakeDelegations) Delegated(ino meta.Ino) bool {
 	return !d.ended[ino]
 }
 
-func (d *fakeDelegations) InNewDir(ino meta.Ino) bool       { return d.Delegated(ino) }
-func (d *fakeDelegations) InOldDir(meta.Ino) bool           { return false }
-func (d *fakeDelegations) InWriteBackTree(meta.Ino) bool    { return false }
-func (d *fakeDelegations) IsCreationQueued(meta.Ino) bool   { return false }
-func (d *fakeDelegations) SlotPrecedesNames(meta.Ino) bool  { return false }
-func (d *fakeDelegations) ReserveSlot(meta.Ino) uint64      { return 0 }
-func (d *fakeDelegations) FreeSlot(meta.Ino, uint64)        {}
-func (d *fakeDelegations) WaitLogged(context.Context) error { return nil }
-func (d *fakeDelegations) BeginFsync() func()               { return func() {} }
+func (d *fakeDelegations) InNewDir(ino meta.Ino) bool                       { return d.Delegated(ino) }
+func (d *fakeDelegations) InOldDir(meta.Ino) bool                           { return false }
+func (d *fakeDelegations) InWriteBackTree(meta.Ino) bool                    { return false }
+func (d *fakeDelegations) IsCreationQueued(meta.Ino) bool                   { return false }
+func (d *fakeDelegations) SlotPrecedesNames(meta.Ino) bool                  { return false }
+func (d *fakeDelegations) ReserveSlot(meta.Ino) uint64                      { return 0 }
+func (d *fakeDelegations) FreeSlot(meta.Ino, uint64)                        {}
+func (d *fakeDelegations) WaitLogged(context.Context) error                 { return nil }
+func (d *fakeDelegations) WaitLoggedFor(context.Context, ...meta.Ino) error { return nil }
+func (d *fakeDelegations) HasQueuedOps(meta.Ino) bool                       { return false }
+func (d *fakeDelegations) BeginFsync() func()                               { return func() {} }
 
 func (d *fakeDelegations) MarkEnding(ino meta.Ino) {
 	d.mu.Lock()

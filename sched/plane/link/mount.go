@@ -3,8 +3,8 @@ package link
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"net/http"
+	"net/url"
 	"time"
 
 	"dfs/net/fault"
@@ -23,8 +23,10 @@ type MountHealth struct {
 type MountWatcher interface {
 	MountHealth(withFiles bool) MountHealth
 	// LogWriteBack returns when the log has the changes in trees with commit=writeback. fault.Conflict says that the
-	// log has refused changes of the mount within the given age. After fault.Busy the caller should ask again.
-	LogWriteBack(ctx context.Context, age time.Duration) error
+	// log has refused changes of an attempt within the given age. processes are the sidecar's children that have worked
+	// for the attempt; if there are none, the changes of all attempts count. After fault.Busy the caller should ask
+	// again.
+	LogWriteBack(ctx context.Context, age time.Duration, processes []uint32) error
 }
 
 const (
@@ -37,21 +39,27 @@ func serveMountHealth(mux *http.ServeMux, m MountWatcher) {
 		json.NewEncoder(w).Encode(m.MountHealth(r.URL.Query().Has("files")))
 	})
 	mux.HandleFunc("POST "+writeBackPath, func(w http.ResponseWriter, r *http.Request) {
+		var processes []uint32
 		age, err := time.ParseDuration(r.URL.Query().Get("age"))
+		if list := r.URL.Query().Get("processes"); list != "" && err == nil {
+			err = json.Unmarshal([]byte(list), &processes)
+		}
 		if err != nil {
 			localrpc.WriteError(w, fault.WrapKind("plane", fault.Invalid, err))
 			return
 		}
 		localrpc.ClearDeadline(w)
-		if err := m.LogWriteBack(r.Context(), age); err != nil {
+		if err := m.LogWriteBack(r.Context(), age, processes); err != nil {
 			localrpc.WriteError(w, err)
 		}
 	})
 }
 
 // LogWriteBack asks a MountWatcher.
-func (r *Remote) LogWriteBack(ctx context.Context, age time.Duration) error {
-	_, _, err := r.rpc.Call(ctx, "plane", http.MethodPost, fmt.Sprintf("%s?age=%dns", writeBackPath, age), nil)
+func (r *Remote) LogWriteBack(ctx context.Context, age time.Duration, processes []uint32) error {
+	list, _ := json.Marshal(processes) // numbers always encode
+	query := url.Values{"age": {age.String()}, "processes": {string(list)}}
+	_, _, err := r.rpc.Call(ctx, "plane", http.MethodPost, writeBackPath+"?"+query.Encode(), nil)
 	return err
 }
 

@@ -57,6 +57,7 @@ func (*Sandbox) Signal(string) error { return fault.Unsupported }
 func (*Sandbox) Terminate() error    { return fault.Unsupported }
 func (*Sandbox) Freeze() error       { return fault.Unsupported }
 func (*Sandbox) Thaw() error         { return fault.Unsupported }
+func (*Sandbox) PID() int            { return 0 }
 func (*Sandbox) CPU() time.Duration  { return 0 }
 
 // Start returns an error.

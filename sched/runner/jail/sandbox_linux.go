@@ -504,3 +504,6 @@ func processCPUTime(pid int) time.Duration {
 	stat, _ := procstat.Read(pid)
 	return stat.CPU + stat.ChildCPU
 }
+
+// PID returns the first process of the sandbox.
+func (b *Sandbox) PID() int { return b.pid1.Pid }

@@ -186,3 +186,6 @@ func (b *Sandbox) CPU() time.Duration {
 	defer b.mu.Unlock()
 	return b.cpuUsed
 }
+
+// PID returns the first process of the sandbox.
+func (b *Sandbox) PID() int { return b.cmd.Process.Pid }
