@@ -226,14 +226,14 @@ type Manager struct {
 
 // delegation is the state of one delegated inode.
 type delegation struct {
-	typ      meta.InodeType // 0 if it is not known yet
-	inNewDir bool           // created in a new directory of this mount: closing it need not commit
+	typ          meta.InodeType // 0 if it is not known yet
+	hasWriteBack bool           // see Manager.HasWriteBack
 	// inOldDir is set for an inode that existed before it was delegated (by an AcquireDelegations op). It is also set
 	// for a file that was created in such a directory, or moved into one. Most ops on these inodes are answered only
 	// when they are in the log; removals and changes of the atime are answered at once.
 	inOldDir bool
-	// byRule says that inNewDir is set only because of commit=writeback. rulesSeen is Manager.ruleChanges at the last
-	// check of that rule.
+	// byRule says that hasWriteBack is set only because of commit=writeback. rulesSeen is Manager.ruleChanges at the
+	// last check of that rule.
 	byRule       bool
 	rulesSeen    uint64
 	unreleased   bool   // its AcquireDelegations op is not known to be released, so other kernels may still cache it
@@ -507,12 +507,12 @@ func (m *Manager) isDelegatedLocked(ino meta.Ino) bool {
 	return h != nil && !h.ending && !h.removed && !h.unreleased && !m.replaying
 }
 
-// InNewDir reports whether ino is delegated and was created in a new directory of this mount, or is treated so
-// because of commit=writeback. A close need not commit such a file. Without a lease InNewDir reports false.
-func (m *Manager) InNewDir(ino meta.Ino) bool {
+// HasWriteBack reports whether ino has write-back caching: it is delegated, and was created in a new directory of this
+// mount or lies in a tree with commit=writeback. A close need not commit such a file. It is false without a lease.
+func (m *Manager) HasWriteBack(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
-	return m.isDelegatedLocked(ino) && m.checkRule(ino).inNewDir && m.hasLease()
+	return m.isDelegatedLocked(ino) && m.checkRule(ino).hasWriteBack && m.hasLease()
 }
 
 // InOldDir reports whether ino is delegated and belongs to a directory that existed before this mount took it. A close

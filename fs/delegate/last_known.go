@@ -18,7 +18,7 @@ import (
 // updateLastKnown updates the last known state of the file that op has changed to st. The caller holds mu.
 func (m *Manager) updateLastKnown(op meta.Op, st *meta.Inode) {
 	held := m.delegations[st.Ino]
-	if held == nil || !held.inNewDir || st.Type != meta.File {
+	if held == nil || !held.hasWriteBack || st.Type != meta.File {
 		return
 	}
 	held.lastKnown.UID = st.UID
@@ -82,7 +82,7 @@ func (m *Manager) forgetLostFiles() {
 func (m *Manager) Label(ino meta.Ino) meta.LastKnownFileAttrs {
 	m.lock()
 	defer m.mu.Unlock()
-	if h := m.delegations[ino]; h != nil && h.inNewDir {
+	if h := m.delegations[ino]; h != nil && h.hasWriteBack {
 		return h.lastKnown
 	}
 	return m.lostFiles[ino]

@@ -252,7 +252,7 @@ func (m *Manager) enqueue(queued queuedOp, change *meta.Change, fillsSlot bool) 
 			old := o.Type != meta.Dir && parent.inOldDir
 			m.addDelegation(o.Ino, &delegation{
 				typ:          o.Type,
-				inNewDir:     !old,
+				hasWriteBack: !old,
 				inOldDir:     old,
 				byRule:       o.Type != meta.Dir && parent.byRule,
 				rulesSeen:    parent.rulesSeen,
@@ -273,7 +273,7 @@ func (m *Manager) enqueue(queued queuedOp, change *meta.Change, fillsSlot bool) 
 			switch parent := m.delegations[o.NewDir]; {
 			case parent.inOldDir && !m.isDir(o.Ino):
 				h.demote()
-			case parent.byRule && h.inNewDir && !h.byRule && !m.isDir(o.Ino):
+			case parent.byRule && h.hasWriteBack && !h.byRule && !m.isDir(o.Ino):
 				h.byRule = true
 				h.rulesSeen = parent.rulesSeen
 			}

@@ -11,8 +11,8 @@ import (
 )
 
 // In a tree with commit=writeback, acquired inodes are treated like those of a new directory: they get the flag
-// inNewDir instead of inOldDir. Wherever that is not safe, an inode is demoted, which swaps the flags back for the rest
-// of its delegation. DESIGN.md has the reasons.
+// hasWriteBack instead of inOldDir. Wherever that is not safe, an inode is demoted, which swaps the flags back for the
+// rest of its delegation. DESIGN.md has the reasons.
 
 // isInWriteBackTree is meta.StateView.InWriteBackTree for a caller that grants something. An error grants nothing.
 func isInWriteBackTree(v *meta.StateView, ino meta.Ino) bool {
@@ -79,7 +79,7 @@ func (m *Manager) promote(candidates []acquireCandidate) {
 			}
 			held.lastKnown = meta.LastKnownFileAttrs{Name: names[0].Name, UID: st.UID, GID: st.GID, Size: st.Size}
 		}
-		held.inNewDir = true
+		held.hasWriteBack = true
 		held.inOldDir = false
 		held.byRule = true
 		held.rulesSeen = m.ruleChanges
@@ -93,7 +93,7 @@ func (m *Manager) isInUse(ino meta.Ino) bool { return m.opts.InUse != nil && m.o
 
 // demote makes the inode's changes wait for the log, as in any acquired directory.
 func (d *delegation) demote() {
-	d.inNewDir = false
+	d.hasWriteBack = false
 	d.inOldDir = true
 	d.byRule = false
 }

@@ -311,9 +311,9 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *openHandle, s *me
 			// The journal may have a record with bytes of this file. After a crash, its replay would bring back bytes
 			// that this truncation removes. So flush first: the commit cancels the record.
 			//
-			// The flush is skipped for a file in a new delegated directory whose changes fit into one record. For such
+			// The flush is skipped for a file with write-back caching whose changes fit into one record. For such
 			// a file, f.truncate replaces the record by one without the removed bytes.
-			if n.file.Recorded() && !(f.inNewDir(n) && n.file.Recordable()) {
+			if n.file.Recorded() && !(f.hasWriteBack(n) && n.file.Recordable()) {
 				flush = n.file.TakeFlush(writeback.FlushOptions{})
 			}
 		}

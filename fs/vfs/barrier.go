@@ -128,7 +128,7 @@ func (f *FS) filesShortOf(scope flushScope, target flushTarget) (files []meta.In
 
 // leaveToRecall reports whether a file is visible without a flush. If so, the next snapshot flushes it.
 func (f *FS) leaveToRecall(ino meta.Ino) bool {
-	if f.delegations == nil || !f.delegations.InNewDir(ino) {
+	if f.delegations == nil || !f.delegations.HasWriteBack(ino) {
 		return false
 	}
 	f.writers.postpone(ino, nil, f.opts.Now())

@@ -149,7 +149,7 @@ func (f *FS) flushFullWindows(n *node) {
 	n.mu.Lock()
 	mayWaitForClose := n.file.Cost() >= writeback.WindowBytes && n.file.MayDelay()
 	n.mu.Unlock()
-	if mayWaitForClose && f.inNewDir(n) {
+	if mayWaitForClose && f.hasWriteBack(n) {
 		return
 	}
 

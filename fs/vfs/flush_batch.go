@@ -60,7 +60,7 @@ func (f *FS) flushBatch(ctx context.Context, files []closedFile) {
 			_ = f.finishFlush(ctx, run) // if it fails, the file's next close or fsync reports the error
 			return nil
 		}
-		if _, isPropose := run.nextAction.(writeback.ProposeCommit); isPropose && f.inNewDir(run.node) {
+		if _, isPropose := run.nextAction.(writeback.ProposeCommit); isPropose && f.hasWriteBack(run.node) {
 			_ = finish() // the op only enters the local queue, which is too fast to be worth a goroutine
 		} else {
 			slowFlushes = append(slowFlushes, finish)

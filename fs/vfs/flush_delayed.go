@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// In a delegated directory that this mount has created, a close only writes the file's bytes to the journal. Workers
-// flush such files a moment later, many at a time, so that they share their requests to the peers (flush_batch.go).
+// With write-back caching, a close only writes the file's bytes to the journal. Workers flush such files a moment
+// later, many at a time, so that they share their requests to the peers (flush_batch.go).
 
 const (
 	flushDelay      = 100 * time.Millisecond // delay between the close of a file and its flush
@@ -47,9 +47,10 @@ type closedFile struct {
 	backlogEntry *backlogEntry
 }
 
-// inNewDir reports whether n is a delegated file in a delegated directory that this mount has created. The close of
-// such a file need not commit it; see Delegations.InNewDir.
-func (f *FS) inNewDir(n *node) bool { return f.delegations != nil && f.delegations.InNewDir(n.ino) }
+// hasWriteBack reports whether the close of n need not commit it; see Delegations.HasWriteBack.
+func (f *FS) hasWriteBack(n *node) bool {
+	return f.delegations != nil && f.delegations.HasWriteBack(n.ino)
+}
 
 // add writes a closed file to the journal and queues its flush. It returns false if the caller must flush the file
 // now. The flush of a file that locks (flock, fcntl) protect is never delayed. If this mount lost the locks, the
@@ -57,7 +58,7 @@ func (f *FS) inNewDir(n *node) bool { return f.delegations != nil && f.delegatio
 func (d *delayedFlushes) add(n *node) bool {
 	// The close must also flush a file that fits into its inode, since a delay would save nothing, and on a nearly full
 	// drive, so that it can report ENOSPC.
-	if d.fs.opts.Journal == nil || !d.fs.inNewDir(n) || d.fs.locks.MayDrop(n.ino) || d.fs.flushesInline(n) ||
+	if d.fs.opts.Journal == nil || !d.fs.hasWriteBack(n) || d.fs.locks.MayDrop(n.ino) || d.fs.flushesInline(n) ||
 		d.fs.isNearlyFull(n.ino) {
 		return false
 	}
@@ -83,7 +84,7 @@ func (d *delayedFlushes) add(n *node) bool {
 	case !enqueue:
 		// The file is queued already, or has no changes. But the caller must flush if the delegation has ended
 		// meanwhile, as after a lost lease.
-		return d.fs.inNewDir(n)
+		return d.fs.hasWriteBack(n)
 	}
 
 	// The queue pins the node until a worker has flushed it.
@@ -99,7 +100,7 @@ func (d *delayedFlushes) add(n *node) bool {
 	}
 
 	// The delegation may have ended since the first check. Then the caller must flush after all.
-	return d.fs.inNewDir(n)
+	return d.fs.hasWriteBack(n)
 }
 
 // awaitBacklog returns when the delayed flush of n has ended, or is likely to end within a second.

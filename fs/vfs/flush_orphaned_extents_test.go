@@ -75,8 +75,8 @@ func TestFlushWithoutRoomLeavesNoOrphanedExtents(t *testing.T) {
 // acquiredDirDelegations is the Delegations of a mount that holds an existing directory.
 type acquiredDirDelegations struct{ noDelegations }
 
-func (acquiredDirDelegations) InNewDir(meta.Ino) bool { return false }
-func (acquiredDirDelegations) InOldDir(meta.Ino) bool { return true }
+func (acquiredDirDelegations) HasWriteBack(meta.Ino) bool { return false }
+func (acquiredDirDelegations) InOldDir(meta.Ino) bool     { return true }
 
 // A closed file stays delegated in such a directory. That does not protect it once it is removed.
 func TestDelegationDoesNotHoldARemovedFile(t *testing.T) {

@@ -115,8 +115,8 @@ func (v lockStateView) Delegated(ino meta.Ino) bool {
 	return v.fs.delegations != nil && v.fs.delegations.Delegated(ino)
 }
 
-func (v lockStateView) InNewDir(ino meta.Ino) bool {
-	return v.fs.delegations != nil && v.fs.delegations.InNewDir(ino)
+func (v lockStateView) HasWriteBack(ino meta.Ino) bool {
+	return v.fs.delegations != nil && v.fs.delegations.HasWriteBack(ino)
 }
 
 func (v lockStateView) NewRecall(ino meta.Ino, limit time.Duration) func(context.Context, uint64) error {

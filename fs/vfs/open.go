@@ -237,7 +237,7 @@ func (f *FS) createHandle(n *node, mode OpenMode) OpenResult {
 
 // Flush implements close(2). It can be called several times for one handle, because dup and fork make descriptors that
 // share a handle. After Flush has returned nil, a read on any mount sees all written bytes. Usually the bytes are then
-// on peers and committed. In a new delegated directory the flush may be delayed. The bytes are then only in this
+// on peers and committed. With write-back caching the flush may be delayed. The bytes are then only in this
 // machine's journal, and a read on another mount waits until they are committed. If a background flush has failed, the
 // next Flush or Fsync of each handle returns that error.
 func (f *FS) Flush(ctx context.Context, id Handle) error {
@@ -275,7 +275,7 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		return nil
 	}
 
-	if f.inNewDir(n) {
+	if f.hasWriteBack(n) {
 		// Do not wait for the release. No other mount has the file in its cache, and another mount must recall the
 		// delegation before it can look at the file.
 		return report(f.flushNode(ctx, n, flushOptions{skipRelease: true}))
@@ -308,14 +308,14 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 	return report(err)
 }
 
-// changedBesideLock reports whether n is a changed file with write-back caching, in a directory where a program holds an
-// exclusive lock. The close of such a file must wait for the log. The log already has the file's name or truncation, so
-// the lock's next holder might otherwise find the file empty.
+// changedBesideLock reports whether n is a changed file with write-back caching, in a directory where a program holds
+// an exclusive lock. The close of such a file must wait for the log. The log already has the file's name or truncation,
+// so the lock's next holder might otherwise find the file empty.
 func (f *FS) changedBesideLock(n *node) bool {
-	return f.inNewDir(n) && n.wasEdited() && f.locks.LockedBeside(n.ino)
+	return f.hasWriteBack(n) && n.wasEdited() && f.locks.LockedBeside(n.ino)
 }
 
-// flushToLog flushes a file of a new delegated directory (see inNewDir), and waits until the log has its commit.
+// flushToLog flushes a file with write-back caching, and waits until the log has its commit.
 func (f *FS) flushToLog(ctx context.Context, h *openHandle) error {
 	if err := f.flushNode(ctx, h.node, flushOptions{skipRelease: true}); err != nil {
 		return err
@@ -405,17 +405,17 @@ func (f *FS) Release(id Handle) {
 	}
 
 	// FS.delegations ends the delegations in delegated directories. Any other one ends with the last flush.
-	newDir := f.inNewDir(n)
+	writeBack := f.hasWriteBack(n)
 	oldDir := f.inOldDir(n)
 	n.mu.Lock()
 	// rsync opens a file for reading to set its mode. That must not take the file out of its batch of delayed flushes.
-	isDelayed := newDir && !h.mode.Write && !n.file.AtRisk()
+	isDelayed := writeBack && !h.mode.Write && !n.file.AtRisk()
 	needsFlush := n.file.Pending() && !n.file.Failing() && !isDelayed
 	n.mu.Unlock()
 	if needsFlush {
-		flushOpts := flushOptions{endDelegation: !newDir && !oldDir, skipRelease: newDir}
+		flushOpts := flushOptions{endDelegation: !writeBack && !oldDir, skipRelease: writeBack}
 		f.runInBackground(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, flushOpts) })
-	} else if !newDir && !oldDir {
+	} else if !writeBack && !oldDir {
 		f.queueDelegationEnd(n)
 	}
 }

@@ -72,7 +72,7 @@ func (t *openFileTable) withNode(ino meta.Ino, fn func(*node)) {
 }
 
 // unpin undoes pin, and removes the node if it is unused and has no changes left. The node of a delegated file stays,
-// because it records the delegation. In a new delegated directory, FS.delegations has that record, so the node is
+// because it records the delegation. With write-back caching, FS.delegations has that record, so the node is
 // removed.
 func (t *openFileTable) unpin(n *node) {
 	t.mu.Lock()
@@ -86,7 +86,7 @@ func (t *openFileTable) unpin(n *node) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.createdInode = nil
-	if n.file.Idle() && (!n.file.Delegated() || (t.fs.delegations != nil && t.fs.delegations.InNewDir(n.ino))) {
+	if n.file.Idle() && (!n.file.Delegated() || (t.fs.delegations != nil && t.fs.delegations.HasWriteBack(n.ino))) {
 		t.nodesMu.Lock()
 		delete(t.nodes, n.ino)
 		t.nodesMu.Unlock()

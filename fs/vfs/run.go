@@ -100,7 +100,7 @@ func (f *FS) flushIdle(now time.Time) {
 // the next close or fsync of that file reports the error.
 func (f *FS) FlushAll(ctx context.Context) {
 	flush := func(n *node) {
-		_ = f.flushNode(ctx, n, flushOptions{endDelegation: !f.inNewDir(n) && !f.inOldDir(n)})
+		_ = f.flushNode(ctx, n, flushOptions{endDelegation: !f.hasWriteBack(n) && !f.inOldDir(n)})
 		f.files.unpin(n)
 	}
 

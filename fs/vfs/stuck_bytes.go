@@ -95,7 +95,7 @@ func (f *FS) noteRemovedHere(ino meta.Ino) {
 // discardAndUndelegate is discardIfRemoved, and then also gives up the file's delegation.
 func (f *FS) discardAndUndelegate(n *node) bool {
 	discarded := f.discardIfRemoved(n)
-	if discarded && !f.inNewDir(n) && !f.inOldDir(n) {
+	if discarded && !f.hasWriteBack(n) && !f.inOldDir(n) {
 		f.queueDelegationEnd(n)
 	}
 	return discarded

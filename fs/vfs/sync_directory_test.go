@@ -16,7 +16,7 @@ import (
 type noDelegations struct{}
 
 func (noDelegations) Delegated(meta.Ino) bool                          { return false }
-func (noDelegations) InNewDir(meta.Ino) bool                           { return false }
+func (noDelegations) HasWriteBack(meta.Ino) bool                       { return false }
 func (noDelegations) InOldDir(meta.Ino) bool                           { return false }
 func (noDelegations) InWriteBackTree(meta.Ino) bool                    { return false }
 func (noDelegations) IsCreationQueued(meta.Ino) bool                   { return false }

@@ -9,8 +9,8 @@ import (
 )
 
 // The mount tells the programs of the scheduler's tasks from other programs, for three decisions. A failed flush
-// restarts tasks only if one may have the file open. A conflict copy goes into lost+found if only tasks have written its
-// bytes. And a refused change fails only the tasks that made it. DESIGN.md has the reasons.
+// restarts tasks only if one may have the file open. A conflict copy goes into lost+found if only tasks have written
+// its bytes. And a refused change fails only the tasks that made it. DESIGN.md has the reasons.
 
 // Programs returns the classifier of this mount's callers.
 func (f *FS) Programs() *program.Classifier { return f.programs }

@@ -14,7 +14,7 @@ import (
 // in a burst of saves, without a retention time, or if the version would take room that is short.
 func (f *FS) keepsVersion(ctx context.Context, n *node) bool {
 	// On a nearly full drive even a save in a burst needs its version, because the save may fail.
-	if f.inNewDir(n) && !f.saveBursts.admit(n.ino, f.opts.Now()) && !f.isNearlyFull(n.ino) {
+	if f.hasWriteBack(n) && !f.saveBursts.admit(n.ino, f.opts.Now()) && !f.isNearlyFull(n.ino) {
 		return false
 	}
 

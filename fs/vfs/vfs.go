@@ -174,14 +174,13 @@ type Proposer interface {
 type Delegations interface {
 	// Delegated reports whether ino is delegated to this mount.
 	Delegated(ino meta.Ino) bool
-	// InNewDir reports whether ino is delegated as part of a new directory, which this mount has created itself. A
-	// close need not commit such a file, because another mount recalls the delegation before it looks at the file.
-	InNewDir(ino meta.Ino) bool
+	// HasWriteBack reports whether ino is delegated as part of a directory that this mount has created, or of a tree
+	// with commit=writeback. A close need not commit such a file, because another mount recalls it before it looks.
+	HasWriteBack(ino meta.Ino) bool
 	// InOldDir reports whether ino is delegated as part of a directory that already existed when this mount got its
 	// delegation. A close must commit such a file, but does not end the delegation.
 	InOldDir(ino meta.Ino) bool
-	// InWriteBackTree reports whether commit=writeback applies to ino, delegated or not. If so, InNewDir may be true
-	// although the directory existed already.
+	// InWriteBackTree reports whether commit=writeback applies to ino, delegated or not.
 	InWriteBackTree(ino meta.Ino) bool
 	// IsCreationQueued reports whether this mount has created ino, and the log does not have it yet.
 	IsCreationQueued(ino meta.Ino) bool

@@ -6,20 +6,22 @@ import (
 	"dfs/fs/meta"
 )
 
-// In a tree with commit=writeback, fs/delegate reports acquired files as being in a new directory, so their closes take
-// the same path. This file has the additional rules of such trees.
+// In a tree with commit=writeback, acquired files have write-back caching like those of a new directory. This file has
+// the additional rules of such trees.
 
 // withinFlushKey marks the context of a conflict copy. A flush waits for that copy, so the copy must not wait for one.
 type withinFlushKey struct{}
 
-// hasWriteBack reports whether n is in a write-back tree, and its close need not commit it.
-func (f *FS) hasWriteBack(n *node) bool { return f.inNewDir(n) && f.delegations.InWriteBackTree(n.ino) }
+// hasTreeWriteBack reports whether n is in a write-back tree, and its close need not commit it.
+func (f *FS) hasTreeWriteBack(n *node) bool {
+	return f.hasWriteBack(n) && f.delegations.InWriteBackTree(n.ino)
+}
 
 // adoptDelegation tells the buffer of an unused file with write-back caching that the file is delegated, as its
 // creation would. Appended bytes then get their offset at once, which a journal record needs, and times join the next
 // commit.
 func (f *FS) adoptDelegation(n *node) {
-	if !f.hasWriteBack(n) || !n.tryLockFlush() {
+	if !f.hasTreeWriteBack(n) || !n.tryLockFlush() {
 		return
 	}
 	defer n.unlockFlush()
@@ -42,14 +44,14 @@ func (f *FS) adoptDelegation(n *node) {
 	// A recall or a lost lease that this check misses will find the node.
 	f.lockNode(n)
 	defer f.unlockNode(n)
-	if err == nil && isUnused() && f.inNewDir(n) {
+	if err == nil && isUnused() && f.hasWriteBack(n) {
 		n.file.Delegate(st.Size)
 		n.adopted.Store(true)
 	}
 }
 
-// LogClosedIn returns when the log has the closed files that include selects. It skips stuck bytes, or a full drive would
-// not even let programs remove files.
+// LogClosedIn returns when the log has the closed files that include selects. It skips stuck bytes, or a full drive
+// would not even let programs remove files.
 func (f *FS) LogClosedIn(ctx context.Context, include func(meta.Ino) bool) error {
 	if ctx.Value(withinFlushKey{}) != nil {
 		return nil
@@ -107,7 +109,7 @@ func (f *FS) flushBeforeLink(ctx context.Context, ino meta.Ino) error {
 		return nil
 	}
 	defer f.files.unpin(n)
-	if !n.hasUnflushed() || !f.hasWriteBack(n) {
+	if !n.hasUnflushed() || !f.hasTreeWriteBack(n) {
 		return nil
 	}
 	return f.flushNode(ctx, n, flushOptions{sync: true, skipRelease: true})
@@ -116,7 +118,8 @@ func (f *FS) flushBeforeLink(ctx context.Context, ino meta.Ino) error {
 // flushBeforeWrite flushes a closed file with write-back caching if names have changed since its close. New bytes would
 // otherwise join its commit, whose slot precedes those names. git's reflog could then name an object that is lost.
 func (f *FS) flushBeforeWrite(ctx context.Context, n *node) error {
-	if f.delegations == nil || !n.hasAckedUnflushed() || !f.delegations.SlotPrecedesNames(n.ino) || !f.hasWriteBack(n) {
+	if f.delegations == nil || !n.hasAckedUnflushed() || !f.delegations.SlotPrecedesNames(n.ino) ||
+		!f.hasTreeWriteBack(n) {
 		return nil
 	}
 	return f.flushNode(ctx, n, flushOptions{sync: true, skipRelease: true})

@@ -153,16 +153,16 @@ func (f *FS) LogAll(ctx context.Context) error {
 	err := inParallel([]func() error{
 		func() error { return f.LogClosed(ctx) },
 		func() error {
-			_ = f.barrier(ctx, flushScope{files: open, withStuck: true}, visible|inLog) // the next close reports an error
+			_ = f.barrier(ctx, flushScope{files: open, withStuck: true}, visible|inLog) // a close reports errors
 			return ctx.Err()
 		},
 	})
 	return cmp.Or(err, f.LogClosed(ctx))
 }
 
-// closedFiles returns the files with uncommitted changes for which a call has reported success, if include selects them.
-// It takes the lock of each node. So a close that began before WriteThrough has reserved the place of its commit in the
-// queue of ops by then.
+// closedFiles returns the files with uncommitted changes for which a call has reported success, if include selects
+// them. It takes the lock of each node. So a close that began before WriteThrough has reserved the place of its commit
+// in the queue of ops by then.
 func (f *FS) closedFiles(include func(meta.Ino) bool) []meta.Ino {
 	return f.selectNodes(func(n *node) bool { return n.hasAckedUnflushed() && include(n.ino) })
 }

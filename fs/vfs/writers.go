@@ -287,8 +287,8 @@ const (
 	writersMax  = 64              // a file with more writers is flushed, so that they can be forgotten
 )
 
-// pruneWriters forgets the inodes whose changes are all logged and visible. A file that is written all the time is never
-// found in that state, so it gets a flush of its own when its facts are old or many.
+// pruneWriters forgets the inodes whose changes are all logged and visible. A file that is written all the time is
+// never found in that state, so it gets a flush of its own when its facts are old or many.
 func (f *FS) pruneWriters(now time.Time) {
 	mark := f.writers.mark()
 	for _, ino := range f.writers.selectAll(func(meta.Ino, *writerRecord) bool { return true }) {

@@ -140,8 +140,8 @@ func (p *Process) Wait() Outcome {
 	return p.result
 }
 
-// PIDs returns the children of this process that have worked for the attempt, including the writers of its logs. Call it
-// after Wait.
+// PIDs returns the children of this process that have worked for the attempt, including the writers of its logs. Call
+// it after Wait.
 func (p *Process) PIDs() []uint32 {
 	p.mu.Lock()
 	pids := slices.Clone(p.pids)

@@ -125,8 +125,8 @@ type SessionInfo interface {
 	OwnSession(session uint64) bool
 	// Delegated reports whether ino is delegated to this mount.
 	Delegated(ino meta.Ino) bool
-	// InNewDir reports whether ino is delegated as part of a directory that this mount has created.
-	InNewDir(ino meta.Ino) bool
+	// HasWriteBack reports whether ino is delegated, and has write-back caching.
+	HasWriteBack(ino meta.Ino) bool
 	// NewRecall returns a function that asks a session to give up ino. After a success, look at the state, and call it
 	// again if necessary. It fails when the holder has made no progress for the time limit.
 	NewRecall(ino meta.Ino, limit time.Duration) func(ctx context.Context, session uint64) error

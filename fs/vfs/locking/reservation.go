@@ -13,7 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-// Normally the log grants file locks. But if a file is in a new directory that is delegated to this mount, the mount
+// Normally the log grants file locks. But if a file is delegated to this mount and has write-back caching, the mount
 // grants them by itself ("here"). Before it grants the first one, it takes an exclusive lock on the whole file in the
 // log. That lock is called its reservation (lock.Reservation). It keeps other mounts from getting a conflicting lock,
 // even if this mount loses the delegation or its lease. If this machine dies, others wait for the reservation as they
@@ -47,7 +47,7 @@ type reservationKind uint8
 
 const (
 	unreserved reservationKind = iota
-	delegated                  // the file is in a new directory, or the last daemon has left the reservation
+	delegated                  // the file has write-back caching, or the last daemon has left the reservation
 	tied                       // it lasts as long as locks that are held (reservation_tied.go)
 	earned                     // a streak of locks has earned it (reservation_earned.go)
 )
@@ -297,7 +297,7 @@ func (r *reservationTable) isUsable(k reservationKey, kind reservationKind) bool
 	if kind == tied || kind == earned {
 		return r.manager.opts.MayReserve() && r.manager.unconfirmed.Load() == nil
 	}
-	return r.mount.InNewDir(k.ino)
+	return r.mount.HasWriteBack(k.ino)
 }
 
 // tryLock decides a request here if the file is reserved, or can be. If decided is false, the request must go to the

@@ -119,7 +119,7 @@ func (m *Manager) RecallAll(ctx context.Context) (err error) {
 
 // isObsolete reports whether the reservation of k is unused, is wanted by others, or has lost its reason.
 func (r *reservationTable) isObsolete(k reservationKey) bool {
-	inNewDir := r.isUsable(k, delegated)
+	hasWriteBack := r.isUsable(k, delegated)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	reservation := r.byKey[k]
@@ -135,7 +135,7 @@ func (r *reservationTable) isObsolete(k reservationKey) bool {
 	case earned:
 		return reservation.handoverPending || unused || reservation.hasOutlivedWriters(r.mount.Now())
 	}
-	return reservation.handoverPending || !inNewDir || (unused && reservation.Empty())
+	return reservation.handoverPending || !hasWriteBack || (unused && reservation.Empty())
 }
 
 // expire hands over the reservations that are obsolete. Tick repeats it after an error.

@@ -30,7 +30,7 @@ func (d *fakeDelegations) Delegated(ino meta.Ino) bool {
 	return !d.ended[ino]
 }
 
-func (d *fakeDelegations) InNewDir(ino meta.Ino) bool                       { return d.Delegated(ino) }
+func (d *fakeDelegations) HasWriteBack(ino meta.Ino) bool                   { return d.Delegated(ino) }
 func (d *fakeDelegations) InOldDir(meta.Ino) bool                           { return false }
 func (d *fakeDelegations) InWriteBackTree(meta.Ino) bool                    { return false }
 func (d *fakeDelegations) IsCreationQueued(meta.Ino) bool                   { return false }

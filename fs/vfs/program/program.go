@@ -1,6 +1,6 @@
-// Package program tells a mount how its callers are related, and which of them belong to tasks. The mount needs the first
-// to keep the writes of a program in order with its names and locks. It needs the second after an outage: only the
-// failures of tasks restart tasks, and the conflict copies of tasks go into lost+found.
+// Package program tells a mount how its callers are related, and which of them belong to tasks. The mount needs the
+// first to keep the writes of a program in order with its names and locks. It needs the second after an outage: only
+// the failures of tasks restart tasks, and the conflict copies of tasks go into lost+found.
 //
 // The programs of tasks are the descendants of the sidecar. None can leave that tree, because the first process of a
 // sandbox adopts its orphans. So /proc has the answer, and the mount never asks the sidecar.
