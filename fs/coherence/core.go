@@ -71,6 +71,7 @@ type Core struct {
 	dirs             map[meta.Ino]*kernelDir
 	lastID           uint64
 	queued           []Notify
+	settledRenames   []meta.Ino // see TakeSettledRenames
 
 	marks        *LongTTLDentryTable
 	nameRequests map[meta.Ino][]meta.NameChange // by directory, with the marked file of each name; see BeginNameChange
@@ -88,6 +89,8 @@ type pendingChange struct {
 	acquires     bool       // it delegates existing inodes to a mount
 	acked        bool
 	prepared     bool // it is prepared, and perhaps will never be applied
+
+	oldNames map[CachedObject]*oldName // of the renames that may still be settled (core_rename.go)
 }
 
 // pendingNotify is the state of a Notify that is not done yet.
@@ -288,6 +291,8 @@ func (m *Core) addChange(pending *pendingChange, c meta.Change) {
 
 	if own {
 		m.carryValidity(c.Names)
+	} else if !c.Local {
+		pending.addRenames(c.Events)
 	}
 
 	for _, n := range c.Names {

@@ -101,6 +101,7 @@ func (m *Core) CachesDropped() {
 	m.queued = nil
 	for _, i := range slices.Clone(m.order) {
 		if pending := m.changes[i]; pending != nil {
+			pending.oldNames = nil // without a lease, a look-up may still find the old name of a prepared change
 			m.acknowledgeIfReady(pending)
 		}
 	}

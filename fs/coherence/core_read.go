@@ -95,6 +95,7 @@ func (m *Core) Answer(q *RetriableObjectRead) ReadDecision {
 
 		// The change is not acknowledged, so no program may have seen it, and the state before it is the answer.
 		if !pending.acked && i > q.seenIndex {
+			m.noteOldAnswer(obj)
 			return ReadDecision{At: i - 1}
 		}
 		if !pending.acked || pending.prepared || !m.released.Has(i) {

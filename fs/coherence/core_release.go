@@ -22,6 +22,7 @@ func (m *Core) acknowledgeIfReady(pending *pendingChange) {
 	}
 
 	m.acked = withIndex(m.acked, pending.index)
+	m.settleRenames(pending)
 	var next []uint64
 	for _, obj := range pending.objects {
 		for _, i := range m.objects[obj] {

@@ -38,6 +38,15 @@ type Kernel interface {
 	KnownInodes() []meta.Ino // the inodes that the kernel knows
 }
 
+// RenameSettlingKernel is a Kernel that can be told when a remote rename no longer races with local ones.
+type RenameSettlingKernel interface {
+	// DropName is InvalEntry, and reports whether the kernel had cached the name. Only then is it certain that the
+	// notify has locked the directory.
+	DropName(dir meta.Ino, name string) (dropped bool, err error)
+	// NoteRenameSettled cancels one earlier NoteRenamed for ino. It must not block.
+	NoteRenameSettled(ino meta.Ino)
+}
+
 // CutOffPolicy says what a mount does once it has been without a lease for the time Options.CutOffAfter.
 type CutOffPolicy uint8
 
@@ -190,6 +199,7 @@ func (d *Driver) Applied(changes ...meta.Change) {
 	prepared := d.core.prepared != nil
 	d.core.Apply(changes...)
 	d.reportRenames(changes)
+	d.reportSettledRenames()
 	d.pushes.markChangedStale(changes)
 	if prepared {
 		d.wakeRequests() // the release may have arrived before the entry was applied
@@ -199,10 +209,10 @@ func (d *Driver) Applied(changes ...meta.Change) {
 }
 
 // reportRenames reports the renames of other mounts. It does so without a lease too, because a rename that waits for
-// the next lease keeps the inode that it has looked up. The caller holds mu.
+// the next lease keeps the inode that it has looked up. But an idle mount has no such rename. The caller holds mu.
 func (d *Driver) reportRenames(changes []meta.Change) {
 	for _, c := range changes {
-		if d.kernel == nil || c.Session == d.core.session {
+		if d.kernel == nil || c.Session == d.core.session || d.idle.phase == phaseIdle {
 			continue
 		}
 		for _, e := range c.Events {
@@ -211,6 +221,15 @@ func (d *Driver) reportRenames(changes []meta.Change) {
 			if isMove && (!c.Local || d.kernel.Has(e.Ino)) {
 				d.kernel.NoteRenamed(e)
 			}
+		}
+	}
+}
+
+// reportSettledRenames must precede the release of these renames. The caller holds mu.
+func (d *Driver) reportSettledRenames() {
+	for _, ino := range d.core.TakeSettledRenames() {
+		if k, ok := d.kernel.(RenameSettlingKernel); ok {
+			k.NoteRenameSettled(ino)
 		}
 	}
 }
@@ -284,6 +303,7 @@ func (d *Driver) reportAcks() {
 	d.reportMu.Lock()
 	defer d.reportMu.Unlock()
 	d.mu.Lock()
+	d.reportSettledRenames()
 	acked := d.core.Acked()
 	ackedPrepared := d.core.AckedPrepared()
 	id := d.preparedID

@@ -161,8 +161,23 @@ func (d *Driver) callKernel(k Kernel, n Notify) error {
 		if nester, ok := k.(SubmountAwareKernel); ok && n.Own {
 			return nester.InvalOwnEntry(n.Ino, n.Name)
 		}
-		return k.InvalEntry(n.Ino, n.Name)
+		return d.dropName(k, n)
 	default: // InvalNames
 		return k.InvalEntry(n.Ino, meta.Nameless)
 	}
+}
+
+func (d *Driver) dropName(k Kernel, n Notify) error {
+	settler, ok := k.(RenameSettlingKernel)
+	if !ok {
+		return k.InvalEntry(n.Ino, n.Name)
+	}
+
+	dropped, err := settler.DropName(n.Ino, n.Name)
+	if dropped {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.core.NameDropped(n.ID)
+	}
+	return err
 }

@@ -197,8 +197,7 @@ func (p *peer) lookup(dir meta.Ino, name string, purpose lookupPurpose) (r nameR
 	}
 
 	// With a count of one, the kernel knows no other name of the inode.
-	if r.ino != 0 && purpose == forRename && askedAt < max(p.movedUntil[0], p.movedUntil[r.ino]) &&
-		p.lookups[r.ino] > 1 {
+	if r.ino != 0 && purpose == forRename && p.isMoved(r.ino, askedAt) && p.lookups[r.ino] > 1 {
 		p.lookups[r.ino]--
 		p.lastFake++
 		r.ino = p.lastFake

@@ -407,15 +407,17 @@ func (k *kernel) invalInode(ino meta.Ino, pages bool) bool {
 	return true
 }
 
-// invalEntry is FUSE_NOTIFY_INVAL_ENTRY.
-func (k *kernel) invalEntry(dir meta.Ino, name string) {
+// invalEntry is FUSE_NOTIFY_INVAL_ENTRY. It reports whether the name was cached.
+func (k *kernel) invalEntry(dir meta.Ino, name string) (dropped bool) {
 	k.lock(k.dirLocks[dir], true)
 	at := entryKey{dir, name}
 	if d := k.names[at]; d != nil {
 		k.invalidateAttrs(dir)
 		k.drop(at, d)
+		dropped = true
 	}
 	k.unlock(k.dirLocks[dir], true)
+	return dropped
 }
 
 // handleNotify processes a notify.
@@ -424,7 +426,9 @@ func (k *kernel) handleNotify(n coherence.Notify) bool {
 	case coherence.InvalAttr, coherence.InvalBytes:
 		return k.invalInode(n.Ino, n.Kind == coherence.InvalBytes)
 	case coherence.InvalEntry:
-		k.invalEntry(n.Ino, n.Name)
+		if k.invalEntry(n.Ino, n.Name) {
+			k.peer.mount.NameDropped(n.ID)
+		}
 	}
 	return true
 }

@@ -56,6 +56,7 @@ type peer struct {
 	idle            idleTracker
 	// movedUntil is the time until which an inode counts as just renamed by others; the entry 0 is for any inode.
 	movedUntil      map[meta.Ino]time.Duration
+	unsettledMoves  map[meta.Ino]int            // by inode
 	lastFake        meta.Ino                    // the last fake inode number that was given to a rename
 	lostLeases      int                         // number of leases that ran out
 	endedLeases     int                         // number of leases that have ended for any reason
@@ -73,6 +74,7 @@ func newPeer(s *sim, n int, mounted bool) *peer {
 		offset:          s.between(0, time.Hour),
 		holder:          lease.NewHolder(mounted, uint64(n)*1000+1),
 		movedUntil:      map[meta.Ino]time.Duration{},
+		unsettledMoves:  map[meta.Ino]int{},
 		lastFake:        1 << 32,
 		lookups:         map[meta.Ino]int{},
 		files:           map[meta.Ino]*unflushedFile{},
@@ -387,17 +389,27 @@ func (p *peer) reportRename(c meta.Change) {
 	if c.Session == p.session || len(c.Names) != 2 {
 		return
 	}
-	for _, n := range c.Names {
-		if !c.Local || p.lookups[n.Child] > 0 {
+	for i, n := range c.Names {
+		isRepeated := i > 0 && n.Child == c.Names[0].Child
+		if !isRepeated && (!c.Local || p.lookups[n.Child] > 0) {
 			p.markMoved(n.Child)
 		}
 	}
+}
+
+// isMoved reports whether an inode counts as renamed for a look-up that was asked at the given time.
+func (p *peer) isMoved(ino meta.Ino, askedAt time.Duration) bool {
+	for _, settled := range p.mount.TakeSettledRenames() {
+		p.unsettledMoves[settled]--
+	}
+	return askedAt < p.movedUntil[0] || (askedAt < p.movedUntil[ino] && p.unsettledMoves[ino] > 0)
 }
 
 // markMoved is NoteRenamed of coherence.Kernel.
 func (p *peer) markMoved(ino meta.Ino) {
 	if p.sim.opts.Break != HideMoves {
 		p.movedUntil[ino] = p.clock() + 10*time.Second
+		p.unsettledMoves[ino]++
 	}
 }
 

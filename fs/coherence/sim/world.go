@@ -225,6 +225,11 @@ func (h *stateHistory) applyChange(entry *logEntry) {
 		h.setName(entry, c.dir, c.name, 0)
 		h.setName(entry, c.dir2, c.name2, old.ino)
 		h.touchAttrs(entry, old.ino)
+		if h.links[old.ino] == 1 { // no directories are renamed here, so files with one name stand in for them
+			e := meta.FileChangeEvent{Kind: meta.EventRename, Type: meta.Dir, Ino: old.ino}
+			e.From = meta.NameInDir{Dir: c.dir, Name: c.name}
+			entry.effect.Events = append(entry.effect.Events, e)
+		}
 		if target.ino != 0 {
 			h.links[target.ino]--
 			h.touchAttrs(entry, target.ino)

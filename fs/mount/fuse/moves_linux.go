@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/net/procstat"
@@ -39,13 +40,21 @@ type recentRenames struct {
 	lastFakeIno atomic.Uint64 // number of the last fake inode
 
 	mu              sync.Mutex
-	lastExpiry      time.Time              // end of the last entry
-	allRenamedUntil time.Time              // until then every inode counts as renamed
-	expiryByInode   map[meta.Ino]time.Time // until when each of these counts as renamed
+	lastExpiry      time.Time // end of the last entry
+	allRenamedUntil time.Time // until then every inode counts as renamed
+	renamedInodes   map[meta.Ino]renamedInode
 
 	movesByNewName  map[meta.NameInDir][]*remoteMove
 	retriesByThread map[uint32]*lookupRetry
 }
+
+// renamedInode has the recent renames of one inode.
+type renamedInode struct {
+	until     time.Time // it counts as renamed until then
+	unsettled int       // renames for which NoteRenameSettled is missing
+}
+
+var _ coherence.RenameSettlingKernel = (*Server)(nil)
 
 // NoteRenamed implements coherence.Kernel.
 func (s *Server) NoteRenamed(rename meta.FileChangeEvent) {
@@ -60,20 +69,38 @@ func (s *Server) NoteRenamed(rename meta.FileChangeEvent) {
 	if ino != 0 {
 		m.addMove(rename, now, &s.raw.refs)
 	}
-	if len(m.expiryByInode) >= recentRenamesMax {
-		maps.DeleteFunc(m.expiryByInode, func(_ meta.Ino, until time.Time) bool {
-			return now.After(until.Add(lookupTimeMax))
+	if len(m.renamedInodes) >= recentRenamesMax {
+		maps.DeleteFunc(m.renamedInodes, func(_ meta.Ino, n renamedInode) bool {
+			return now.After(n.until.Add(lookupTimeMax))
 		})
 	}
 
 	switch {
-	case ino == 0 || len(m.expiryByInode) >= recentRenamesMax:
+	case ino == 0 || len(m.renamedInodes) >= recentRenamesMax:
 		m.allRenamedUntil = m.lastExpiry
-		m.expiryByInode = nil
-	case m.expiryByInode == nil:
-		m.expiryByInode = map[meta.Ino]time.Time{ino: m.lastExpiry}
+		m.renamedInodes = nil
+	case m.renamedInodes == nil:
+		m.renamedInodes = map[meta.Ino]renamedInode{ino: {m.lastExpiry, 1}}
 	default:
-		m.expiryByInode[ino] = m.lastExpiry
+		earlier := m.renamedInodes[ino]
+		if now.After(earlier.until.Add(lookupTimeMax)) {
+			earlier.unsettled = 0
+		}
+		m.renamedInodes[ino] = renamedInode{m.lastExpiry, earlier.unsettled + 1}
+	}
+}
+
+// NoteRenameSettled implements coherence.RenameSettlingKernel. A local rename may span several remote ones, so the
+// inode counts as renamed until all of them are settled.
+func (s *Server) NoteRenameSettled(ino meta.Ino) {
+	m := &s.raw.renames
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	if n := m.renamedInodes[ino]; n.unsettled > 1 {
+		m.renamedInodes[ino] = renamedInode{n.until, n.unsettled - 1}
+	} else {
+		delete(m.renamedInodes, ino)
 	}
 }
 
@@ -82,13 +109,13 @@ func (r *recentRenames) wasJustRenamed(ino meta.Ino, requestedAt time.Time) bool
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if time.Now().After(r.lastExpiry.Add(lookupTimeMax)) {
-		r.expiryByInode = nil
+		r.renamedInodes = nil
 		r.movesByNewName = nil
 		r.retriesByThread = nil
 		r.nonEmpty.Store(false)
 		return false
 	}
-	return requestedAt.Before(r.allRenamedUntil) || requestedAt.Before(r.expiryByInode[ino])
+	return requestedAt.Before(r.allRenamedUntil) || requestedAt.Before(r.renamedInodes[ino].until)
 }
 
 // lookupVerdict says how to answer a look-up.

@@ -176,6 +176,20 @@ func TestRenameAlreadyDoneByAnotherMountFails(t *testing.T) {
 	})
 }
 
+// The local rename has found the directory before two remote renames, of which only the second is settled.
+func TestRenameLosesUntilAllRemoteRenamesAreSettled(t *testing.T) {
+	withRenameRigs(t, func(r *renameRig) {
+		r.create(meta.Dir, "job")
+		r.renameRemotely("job", "between")
+		r.renameRemotely("between", "taken")
+		r.NoteRenameSettled(r.remoteIno("taken"))
+
+		if err := r.rename("job", "taken"); err != unix.ENOENT {
+			r.t.Errorf("got %v, want ENOENT", err)
+		}
+	})
+}
+
 // A rename is repeated because its old name is new, and loses a race during that second attempt.
 func TestRepeatedRenameCanLoseARace(t *testing.T) {
 	forEachInodeType(t, func(r *renameRig, kind meta.InodeType) {

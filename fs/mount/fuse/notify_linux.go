@@ -160,6 +160,16 @@ func (s *Server) Store(ino meta.Ino, off int64, p []byte) error {
 // InvalEntry implements coherence.Kernel.
 func (s *Server) InvalEntry(dir meta.Ino, name string) error { return s.invalEntry(dir, name, false) }
 
+// DropName implements coherence.RenameSettlingKernel.
+func (s *Server) DropName(dir meta.Ino, name string) (dropped bool, err error) {
+	err = s.notifier.send(func(d mount.Device) error {
+		err := d.InvalEntry(uint64(dir), name, false)
+		dropped = err == nil
+		return err
+	})
+	return dropped, s.wrapNotifyErr("invalidate name", err)
+}
+
 // invalEntry needs no retry after ENOENT. The kernel locks the directory while a reply with the name is on its way, and
 // the notify waits for that lock.
 func (s *Server) invalEntry(dir meta.Ino, name string, expireOnly bool) error {
