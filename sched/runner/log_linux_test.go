@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"dfs/net/procname"
+	"dfs/net/procstat"
 	"dfs/net/testenv"
 )
 
@@ -30,6 +32,25 @@ func TestLogAppendsOutputOfEachAttempt(t *testing.T) {
 
 	if want := "one\ntwo\n" + strings.TrimSuffix(outcome.Err, "\n") + "\n"; outcome.Err == "" || readLog() != want {
 		t.Errorf("%q, want %q", readLog(), want)
+	}
+}
+
+// A mount knows the changes of an attempt by these processes.
+func TestPIDsAreTheChildrenThatRunTheProgramAndWriteItsLog(t *testing.T) {
+	log, readLog := newLogFile(t, "job.log")
+	p := startJob(t, startSandboxRunner(t), Job{Command: []string{"sh", "-c", "echo started; sleep 1000"}, Log: log})
+	defer p.Kill()
+	waitUntil(t, "output", func() bool { return readLog() != "" })
+
+	pids := p.PIDs()
+
+	if len(pids) != 2 || procstat.Describe(pids[1]).Name != procname.LogWriter {
+		t.Fatalf("got %v, want the sandbox and the writer of the log", pids)
+	}
+	for _, pid := range pids {
+		if parent := procstat.Describe(pid).Parent; int(parent) != os.Getpid() {
+			t.Errorf("process %d has the parent %d, want %d", pid, parent, os.Getpid())
+		}
 	}
 }
 

@@ -140,14 +140,14 @@ func (p *Process) Wait() Outcome {
 	return p.result
 }
 
-// PIDs returns the children of this process that have worked for the attempt, including the writers of its logs. Call
-// it after Wait.
+// PIDs returns the children of this process that have worked for the attempt, including the writers of its logs. The
+// list is complete after Wait.
 func (p *Process) PIDs() []uint32 {
 	p.mu.Lock()
 	pids := slices.Clone(p.pids)
 	p.mu.Unlock()
 
-	for _, log := range []*attemptLog{p.stdout.log, p.stderr.log} {
+	for _, log := range slices.Compact([]*attemptLog{p.stdout.log, p.stderr.log}) {
 		if log != nil && log.writer != nil {
 			pids = append(pids, log.writer.PIDs()...)
 		}
