@@ -26,7 +26,7 @@ def attempt(call, *args):
         return errno.errorcode[e.errno]
 
 def lock_by_rename(name, tries):
-    """Returns the errors. If two workers have the lock at once, one of them cannot create the mark."""
+    """Returns all results. If two workers have the lock at once, one of them cannot create the mark."""
     seen = set()
     for _ in range(tries):
         result = attempt(os.rename, name + "-free", name + "-held")
@@ -35,18 +35,17 @@ def lock_by_rename(name, tries):
             seen.add(attempt(os.rename, name + "-held", name + "-free"))
         elif result != "ENOENT":
             seen.add(result)
-    return " ".join(sorted(seen - {"won"}))
+    return " ".join(sorted(seen))
 
 def lock_by_link(tries):
-    """Returns the errors."""
-    seen = []
+    """Returns all results but EEXIST."""
+    seen = set()
     for _ in range(tries):
         result = attempt(os.link, "job", "lock")
         if result == "won":
             result = attempt(os.unlink, "lock")
-        if result not in ("won", "EEXIST"):
-            seen.append(result)
-    return " ".join(seen)
+        seen.add(result)
+    return " ".join(sorted(seen - {"EEXIST"}))
 `
 
 var jobKinds = []string{"file", "dir", "symlink"}
@@ -81,6 +80,22 @@ func (c claimers) runAll(format string, args ...any) []string {
 	})
 	slices.Sort(results)
 	return results
+}
+
+// wantOnlyWins checks that some worker has got the lock, and that none has got an error. A worker may lose every try.
+func (c claimers) wantOnlyWins(subject string, results []string) {
+	c.t.Helper()
+	if got := slices.Compact(strings.Fields(strings.Join(results, " "))); !slices.Equal(got, []string{"won"}) {
+		c.t.Errorf("%s: the workers got %q, want at least one win and no errors", subject, results)
+	}
+}
+
+// wantEachToWinAlone checks that the lock is free, and that each worker gets it at the first try.
+func (c claimers) wantEachToWinAlone(try string) {
+	c.t.Helper()
+	for _, worker := range c.workers {
+		worker.Want(c.t, try, "won")
+	}
 }
 
 // startWithoutPtrace starts a cluster whose daemons may not inspect other processes, like those of a user under Yama.
@@ -130,11 +145,10 @@ func TestLockByRenameHasOneHolder(t *testing.T) {
 		for _, kind := range jobKinds {
 			c.workers[0].Must(c.t, fmt.Sprintf(`CREATE[%q]("%[1]s-free")`, kind))
 
-			errs := c.runAll(`lock_by_rename(%q, %d)`, kind, testenv.ByTier(300, 300, 10_000))
+			results := c.runAll(`lock_by_rename(%q, %d)`, kind, testenv.ByTier(300, 300, 10_000))
 
-			if strings.Join(errs, "") != "" {
-				c.t.Errorf("%s: the workers got %q, want no errors", kind, errs)
-			}
+			c.wantOnlyWins(kind, results)
+			c.wantEachToWinAlone(fmt.Sprintf(`lock_by_rename(%q, 1)`, kind))
 		}
 	})
 }
@@ -143,11 +157,10 @@ func TestLockByLinkAlwaysFindsItsFile(t *testing.T) {
 	onExt4AndDrives(t, 3, func(c claimers) {
 		c.workers[0].Must(c.t, `os.mknod("job")`)
 
-		errs := c.runAll(`lock_by_link(%d)`, testenv.ByTier(500, 500, 5000))
+		results := c.runAll(`lock_by_link(%d)`, testenv.ByTier(500, 500, 5000))
 
-		if strings.Join(errs, "") != "" {
-			c.t.Errorf("the workers got %q, want no errors", errs)
-		}
+		c.wantOnlyWins("link", results)
+		c.wantEachToWinAlone(`lock_by_link(1)`)
 	})
 }
 
