@@ -1,12 +1,9 @@
 package fuse
 
 import (
-	"os"
-	"strconv"
-	"strings"
 	"time"
 
-	"dfs/fs/meta"
+	"dfs/net/procstat"
 )
 
 // Before a suspension the kernel freezes all programs. It cannot freeze one that waits for a reply, because no wait in
@@ -22,9 +19,9 @@ func (s *Server) EndWaits(before time.Time) (waiting int) {
 	for _, c := range requests {
 		switch {
 		case !c.began.Before(before) || c.isMappedWrite || c.seenByEndWaits.Swap(true):
-		case c.opcode == opRead:
+		case c.opcode == opRead: // a READ does not tell whether a page fault has caused it
 			go func() { // a page fault may block the list of mappings until its request is answered
-				if !mayMap(c.thread, c.node) {
+				if !procstat.MayMap(c.thread, uint64(c.node)) {
 					c.stop()
 				}
 			}()
@@ -33,18 +30,4 @@ func (s *Server) EndWaits(before time.Time) (waiting int) {
 		}
 	}
 	return len(requests)
-}
-
-// mayMap is false if a thread has certainly not mapped a file. A READ does not tell whether a page fault has caused it.
-func mayMap(thread uint32, ino meta.Ino) bool {
-	text, err := os.ReadFile("/proc/" + strconv.FormatUint(uint64(thread), 10) + "/maps")
-	for line := range strings.Lines(string(text)) {
-		if f := strings.Fields(line); len(f) > 4 {
-			// overlayfs shows its own device, and may change the high bits of the number.
-			if n, _ := strconv.ParseUint(f[4], 10, 64); uint32(n) == uint32(ino) {
-				return true
-			}
-		}
-	}
-	return err != nil || len(text) == 0
 }
