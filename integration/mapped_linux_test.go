@@ -164,7 +164,7 @@ u = threading.Thread(target=fcntl.lockf, args=(f, fcntl.LOCK_UN, 1, 999)); u.sta
 	startProgram().Want(t, "db = connect(); sorted({"+confirmed+"} - set(rows()))", "[]")
 }
 
-// TDB holds no lock by which the drive could recognize it. These are the uses that the manual allows.
+// TDB holds no lock by which the drive could recognize it. These uses are safe on all kernels.
 func TestTDBWorksOnTwoMachinesUnmappedOrInTurn(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})

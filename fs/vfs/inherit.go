@@ -205,7 +205,7 @@ func isPending(c chan struct{}) bool {
 func (f *FS) PrepareHandover(ctx context.Context) error {
 	var err error
 	if f.opts.CutOff() == nil {
-		err = cmp.Or(f.LogAll(ctx), f.locks.RecallAll(ctx))
+		err = cmp.Or(f.locks.AwaitUnlocks(ctx), f.LogAll(ctx), f.locks.RecallAll(ctx))
 	}
 
 	if f.AnyUnflushed() || len(f.PendingCopies()) > 0 {

@@ -27,6 +27,7 @@ func (f *FS) newLockManager() *locking.Manager {
 		Barrier:       f.opts.Barrier,
 		CutOff:        f.opts.CutOff,
 		AwaitOldPages: f.awaitOldPages,
+		HasOldPages:   func() bool { return isPending(f.inherited.openPagesDropped) },
 		ChangeMark:    f.writers.mark,
 		Thread:        threadOf,
 		Process:       f.callerOf,
@@ -85,6 +86,7 @@ func (v lockStateView) Status(ino meta.Ino) (s locking.WriteBufferStatus) {
 			Journaled:    n.file.Recorded(),
 			Stuck:        n.file.Stuck(),
 			WaitsForRoom: n.file.WaitsForRoom(),
+			Mappable:     n.mappable.handles > 0,
 			HadName:      n.lastName.Load() != nil,
 			Unlinked:     n.nameless.Load(),
 		}

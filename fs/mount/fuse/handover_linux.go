@@ -31,6 +31,9 @@ const (
 // HandOver stops reading requests and sending notifies, for good. Run then ends without an unmount. While no request
 // runs, it calls flushAll, which must flush. After an error the mount is served as before.
 func (s *Server) HandOver(ctx context.Context, flushAll func(context.Context) error) error {
+	resumePostponing := s.raw.fs.Locks().StopPostponingPages(ctx)
+	defer resumePostponing()
+
 	for timeout := quietFirstTimeout; ; timeout = min(2*timeout, quietTimeoutMax) {
 		gate, err := s.loop.halt()
 		if err != nil {

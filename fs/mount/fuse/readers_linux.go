@@ -131,6 +131,18 @@ func (w *workerScheduler) addWorker() {
 	w.readerCount++
 }
 
+// ensureReader reports whether the caller must start a worker, because it is about to wait for a request that no worker
+// would read.
+func (w *workerScheduler) ensureReader() (startWorker bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	startWorker = w.readerCount == 0 && w.workerCount > 0
+	if startWorker {
+		w.addWorker()
+	}
+	return startWorker
+}
+
 // count returns the number of workers.
 func (w *workerScheduler) count() int {
 	w.mu.Lock()

@@ -320,6 +320,7 @@ func (s *Server) Run(ctx context.Context) error {
 	// The watchers must outlast ctx, because requests are answered until the unmount has finished.
 	watchCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var watchers sync.WaitGroup
+	s.raw.fs.Locks().SetPageCache(pageCache{s})
 	if s.raw.ledger.Inherited() {
 		s.resumeInheritedMount(watchCtx, &s.raw.invalidations)
 	}
@@ -391,6 +392,11 @@ const (
 // unmountOrAbort unmounts. If programs stay inside for busyTimeout, it cuts the connection.
 func (s *Server) unmountOrAbort(loopDone <-chan struct{}) error {
 	s.raw.isEnding.Store(true)
+
+	// The end of the connection discards dirty mapped pages, even if their locks have ended long ago.
+	ctx, cancel := context.WithCancel(background)
+	defer cancel()
+	s.raw.invalidations.Go(func() { s.raw.fs.Locks().StopPostponingPages(ctx) })
 
 	retry := time.NewTicker(50 * time.Millisecond)
 	defer retry.Stop()

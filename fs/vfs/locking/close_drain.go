@@ -26,17 +26,29 @@ func (m *Manager) DrainCloses(ctx context.Context, ino meta.Ino) {
 		(*drain)(ctx, ino)
 	}
 	m.endUnusedClusterLock(ino)
-	for _, done := range m.pendingUnlocksOf(ino) {
+	for _, done := range m.pendingUnlocksOf(func(file meta.Ino) bool { return file == ino }) {
 		_ = awaitSignal(ctx, done) // after a time-out the lock still counts
 	}
 }
 
-// pendingUnlocksOf returns a channel for each owner with running unlocks of ino. It is closed when they have ended.
-func (reg *lockRegistry) pendingUnlocksOf(ino meta.Ino) (signals []chan struct{}) {
+// AwaitUnlocks waits for the unlocks that are running in the background. The next daemon would give their locks up
+// before it has the mapped pages that they protect.
+func (m *Manager) AwaitUnlocks(ctx context.Context) error {
+	for _, done := range m.pendingUnlocksOf(func(meta.Ino) bool { return true }) {
+		if err := awaitSignal(ctx, done); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// pendingUnlocksOf returns a channel for each owner with running unlocks of a selected file. It is closed when they
+// have ended.
+func (reg *lockRegistry) pendingUnlocksOf(selected func(meta.Ino) bool) (signals []chan struct{}) {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
 	for h, u := range reg.unlocksInFlight {
-		if h.ino == ino {
+		if selected(h.ino) {
 			signals = append(signals, u.done)
 		}
 	}

@@ -99,6 +99,10 @@ func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, owner ownerKey
 // handover; all tries wait for the same flushes. It fails if ctx ends, or while the mount is cut off. A try that an
 // outage has cut short does not count.
 func (m *Manager) flushReserved(ctx context.Context, ino meta.Ino, reservation *fileReservation) error {
+	if err := m.writeBackPostponed(ctx, ino, reservation); err != nil {
+		return err
+	}
+
 	r := &m.reservations
 	r.mu.Lock()
 	if m.unconfirmed.Load() != nil { // commits wait until the locks are reclaimed, which needs this handover

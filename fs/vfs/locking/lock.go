@@ -52,6 +52,9 @@ func (m *Manager) lockThrough(
 
 	// The request may turn an exclusive lock into a shared one. Others may then read, so they must see the bytes.
 	if owner := (ownerKey{l.Owner.ID, l.Whole}); !l.Write && m.mayHold(h.Ino, owner) {
+		if err := m.writeBackBeforeUnlock(ctx, h.Ino, owner, l.From, l.End); err != nil {
+			return err
+		}
 		if err := m.publishBeforeUnlock(ctx, h.Ino, owner, l.End); err != nil {
 			return err
 		}
@@ -100,8 +103,8 @@ func (m *Manager) lockThrough(
 			m.invalidMaps.Delete(req.ino)
 		}
 
-		if l.Whole && errors.Is(err, fault.Locked) { // flock(2) gives up the old lock first
-			_ = m.unlock(ctx, h.Ino, ownerKey{l.Owner.ID, true}, 0, lock.EndOfAll) // a failed unlock is queued
+		if l.Whole && errors.Is(err, fault.Locked) { // flock(2) gives up the old lock first; a failed unlock is queued
+			_ = m.unlock(ctx, h.Ino, ownerKey{l.Owner.ID, true}, 0, lock.EndOfAll, pagesMayBeDirty)
 		}
 		switch {
 		case err == errRetryLock:

@@ -9,8 +9,8 @@
 //
 // Whoever gets a lock sees what others wrote while they held it. Before this mount gives up a lock, or turns an
 // exclusive one into a shared one, it flushes the file and waits until every mount sees the bytes. An exclusive lock
-// also covers other files (critical_section.go). A lock is granted only under a lease, and after this mount's kernel
-// has dropped everything older than the grant.
+// also covers the file's mapped pages (mapped_pages.go) and other files (critical_section.go). A lock is granted only
+// under a lease, and after this mount's kernel has dropped everything older than the grant.
 //
 // If the flush of an unlock fails, the unclosed bytes that the lock has protected are dropped. A later flush would
 // write them over those of the next holder.
@@ -82,6 +82,9 @@ type Manager struct {
 	recovery     lockRecovery
 	openDirs     openDirTable
 	closeDrain   atomic.Pointer[func(context.Context, meta.Ino)] // see SetCloseDrain
+
+	pageCache        atomic.Pointer[PageCache] // see SetPageCache
+	postponementBans atomic.Int32              // see StopPostponingPages
 }
 
 // New returns the Manager of a mount. The mount must have restored the handles of its ledger.

@@ -35,6 +35,8 @@ type MountDependencies struct {
 	CutOff func() error
 	// AwaitOldPages waits until the kernel has no page of an inherited handle's file from before this daemon.
 	AwaitOldPages func(context.Context) error
+	// HasOldPages reports whether AwaitOldPages would wait.
+	HasOldPages func() bool
 
 	// ChangeMark returns the number of the newest change that a program has made. It takes no mutex.
 	ChangeMark func() uint64
@@ -99,6 +101,7 @@ type WriteBufferStatus struct {
 	Journaled    bool // it has unflushed bytes whose close has succeeded
 	Stuck        bool // the drive refuses its bytes
 	WaitsForRoom bool // it refuses them because it is full
+	Mappable     bool // it is open for reading and writing, which allows a shared, writable memory map
 	HadName      bool // the mount has seen it under a name
 	Unlinked     bool // it was seen without a name while the log had all locks of this mount
 }

@@ -231,7 +231,7 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 	for ino, held := range logged {
 		for _, l := range held {
 			if l.Owner.ID == lock.Reservation {
-				m.reservations.inheritReservation(reservationKey{ino, l.Whole}, owners)
+				m.reservations.inheritReservation(reservationKey{ino, l.Whole}, owners, held)
 				continue
 			}
 
@@ -282,10 +282,17 @@ func (reg *lockRegistry) adoptOwner(h holderKey, owner *ownerState) {
 }
 
 // inheritReservation restores a reservation that the log has, with the inherited locks that were granted under it. It
-// grants no further lock, and Tick hands it over.
-func (r *reservationTable) inheritReservation(k reservationKey, owners map[holderKey]*ownerState) {
+// grants no further lock, and Tick hands it over. logged has this mount's locks on the file in the log.
+func (r *reservationTable) inheritReservation(k reservationKey, owners map[holderKey]*ownerState, logged []lock.Lock) {
 	reservation := &fileReservation{session: r.mount.Session(), kind: delegated, handoverPending: true}
 	reservation.unflushedSection = unknownSection()
+
+	// Unknown processes may have left dirty pages under it, unless its handover had already put locks into the log.
+	isHandedOver := func(l lock.Lock) bool { return l.Whole == k.whole && l.Owner.ID != lock.Reservation }
+	if !slices.ContainsFunc(logged, isHandedOver) {
+		reservation.unwrittenPages = unknownSection()
+	}
+
 	for holder, owner := range owners {
 		if holder.ino == k.ino && holder.whole == k.whole {
 			for _, l := range owner.table.Held {

@@ -62,6 +62,7 @@ type fileReservation struct {
 
 	unflushedSection CriticalSection // covers the exclusive locks that have ended here
 	flushDone        <-chan error    // see flushReserved
+	unwrittenPages   CriticalSection // covers those of them whose mapped pages may still be dirty
 
 	kind         reservationKind
 	presenceLock lock.Lock // the lock of a mapped database to which it is tied, if Valid

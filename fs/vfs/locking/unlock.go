@@ -22,7 +22,7 @@ func (m *Manager) Unlock(ctx context.Context, id Handle, l lock.Lock) error {
 
 	owner := ownerKey{l.Owner.ID, l.Whole}
 	onlyReads := m.grantsOffline() && !m.ownerHolds(h.Ino, owner, isExclusive)
-	err = m.unlock(ctx, h.Ino, owner, l.From, l.End)
+	err = m.unlock(ctx, h.Ino, owner, l.From, l.End, pagesMayBeDirty)
 	if onlyReads && errors.Is(err, fault.ReadOnly) { // the unflushed bytes are older than its lock
 		return nil
 	}
@@ -33,24 +33,27 @@ func (m *Manager) Unlock(ctx context.Context, id Handle, l lock.Lock) error {
 }
 
 // UnlockOnClose gives up all range locks that owner has on the handle's file. POSIX demands that when the owner closes
-// any descriptor of the file.
+// any descriptor of the file. The kernel writes mapped pages back before it reports a close.
 func (m *Manager) UnlockOnClose(ctx context.Context, id Handle, owner uint64) error {
 	h, err := m.mount.OpenFile(id)
 	if err != nil || h.IsDir || !m.mayHold(h.Ino, ownerKey{id: owner}) {
 		return err
 	}
-	return m.unlock(ctx, h.Ino, ownerKey{id: owner}, 0, lock.EndOfAll)
+	return m.unlock(ctx, h.Ino, ownerKey{id: owner}, 0, lock.EndOfAll, pagesWritten)
 }
 
 // unlock flushes what the locks of an owner protect, and then gives up those on the bytes [from, end) of a file. It
 // returns the error of the flush, or the log's refusal. An unlock that does not reach the log is queued.
-func (m *Manager) unlock(ctx context.Context, ino meta.Ino, owner ownerKey, from, end uint64) error {
+func (m *Manager) unlock(ctx context.Context, ino meta.Ino, owner ownerKey, from, end uint64, pages pageState) error {
 	grantCount, mayHold := m.grantState(ino, owner)
 	if !mayHold {
 		return nil
 	}
 
 	dataFiles, flushErr := m.flushMappedData(ctx, ino, owner, from, end)
+	if pages == pagesMayBeDirty {
+		flushErr = cmp.Or(flushErr, m.writeBackBeforeUnlock(ctx, ino, owner, from, end))
+	}
 	flushErr = cmp.Or(flushErr, m.publishBeforeUnlock(ctx, ino, owner, end))
 	flushOrSectionErr := cmp.Or(m.leaveSection(ctx, ino, owner, from, end), flushErr)
 	// The program is dying: keep the lock until the flushes have ended.
@@ -58,7 +61,7 @@ func (m *Manager) unlock(ctx context.Context, ino meta.Ino, owner ownerKey, from
 		m.beginUnlock(holderKey{ino, owner})
 		m.buffers.Background(ino, func(ctx context.Context) {
 			defer m.endUnlock(holderKey{ino, owner})
-			if err := m.unlock(ctx, ino, owner, from, end); err != nil {
+			if err := m.unlock(ctx, ino, owner, from, end, pages); err != nil {
 				m.mount.Log.Info("cannot give up the lock of a dead program yet", "ino", ino, "err", err)
 			}
 		})
@@ -123,14 +126,27 @@ func (m *Manager) applyUnlock(ctx context.Context, op meta.Unlock) (err error) {
 // Release gives up the locks that were taken through a closed handle: flocks, locks of the open file, and those of a
 // process whose close was not reported (see vfs.OpenResult.NoFlush). That may be long after the close. A process that
 // has since locked the file through another handle keeps all its locks.
+//
+// If the file may have dirty mapped pages, the locks end in the background. The kernel limits its running background
+// requests, and both RELEASE and the writes of those pages are such requests.
 func (m *Manager) Release(id Handle, h *OpenFile) {
-	for _, owner := range m.closeHandle(h.Ino, id) {
+	owners := m.closeHandle(h.Ino, id)
+	if len(owners) > 0 && m.mayHaveDirtyPages(h.Ino) {
+		m.buffers.Background(h.Ino, func(context.Context) { m.unlockClosed(h.Ino, owners) })
+		return
+	}
+	m.unlockClosed(h.Ino, owners)
+}
+
+// unlockClosed gives up the locks of the owners that closeHandle has returned.
+func (m *Manager) unlockClosed(ino meta.Ino, owners []ownerKey) {
+	for _, owner := range owners {
 		ctx, cancel := context.WithTimeout(context.Background(), m.mount.Stretch(m.mount.FlushTimeout))
-		if err := m.unlock(ctx, h.Ino, owner, 0, lock.EndOfAll); err != nil {
-			m.mount.Log.Info("cannot give up the locks of a closed file yet", "ino", h.Ino, "err", err)
+		if err := m.unlock(ctx, ino, owner, 0, lock.EndOfAll, pagesMayBeDirty); err != nil {
+			m.mount.Log.Info("cannot give up the locks of a closed file yet", "ino", ino, "err", err)
 		}
 		cancel()
-		m.endUnlock(holderKey{h.Ino, owner})
+		m.endUnlock(holderKey{ino, owner})
 	}
 }
 
