@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -30,31 +29,16 @@ var cellFilter = flag.String("cells", "", "run the cells of package promise that
 
 // sampleCells run in every tier.
 var sampleCells = []string{
-	"small-new,(write-through|tree),(snapshot|holder|dependent),nothing",
-	"small-old,(write-through|tree),(holder|dependent),lost-link",
-	"^(close|marker|rename),small-new,(write-through|tree),mount,lost-link",
-}
-
-// knownFailures match the cells that fail. They run only if -cells selects them.
-var knownFailures = []string{
-	// A snapshot recalls nothing, so it lacks the flushes that were left to a recall.
-	"^(marker|unlock-other|unlock-again).*,snapshot,(nothing|new-leader)",
-	// An unlock skips files with write-back caching.
-	"(unlock-other|unlock-again),.*,(new|tree),.*,(lost-link|power-cut)",
-	// Name changes and unlocks skip an open new file in a write-through directory, because it is delegated.
-	"^(marker|unlock|downgrade).*-new,(write-through|acquired),(snapshot,|.*,(lost-link|power-cut))",
-	// With an acquired directory, a name change reaches the log, but leaves the flush to a recall.
-	"^marker(-elsewhere)?,.*,acquired,.*,(lost-link|power-cut)",
+	"small-new,(write-through|tree),(snapshot|holder),nothing",
+	"^(marker|rename|unlock|unlock-other),small-new,write-through,(mount|holder),lost-link",
+	"^marker(-elsewhere)?,small-old,acquired,mount,lost-link",
+	"small-old,tree,(holder|dependent),lost-link",
 }
 
 // TestWrittenDataIsSeenAsPromised runs the table of package promise. The cells of one kind of directory and one event
 // share a home.
 func TestWrittenDataIsSeenAsPromised(t *testing.T) {
 	cells := promise.Cells(cmp.Or(*cellFilter, testenv.ByTier(strings.Join(sampleCells, "|"), "", "")))
-	known := regexp.MustCompile(strings.Join(knownFailures, "|"))
-	if *cellFilter == "" {
-		cells = slices.DeleteFunc(cells, func(c promise.Cell) bool { return known.MatchString(c.String()) })
-	}
 
 	for _, dir := range promise.Directories {
 		for _, event := range promise.Events {
@@ -98,7 +82,8 @@ func runCells(t *testing.T, cells []promise.Cell) {
 	})
 }
 
-// cellRunner runs one cell. No time passes between the program's last call, the event, and the observer's first call.
+// cellRunner runs one cell. Unless the event is a late one, no time passes between the program's last call, the event,
+// and the observer's first call.
 type cellRunner struct {
 	*scenario
 	cell                     promise.Cell
@@ -280,6 +265,9 @@ func (r *cellRunner) causeEvent() {
 	switch r.cell.Event {
 	case promise.LostLink:
 		r.writer.SetSide(1)
+	case promise.LateLostLink:
+		time.Sleep(promise.LateDelay)
+		r.writer.SetSide(1)
 	case promise.NewLeader:
 		r.leader.SetSide(1)
 	case promise.PowerCut:
@@ -326,11 +314,9 @@ func ignoreMissing(err error) error {
 // finish ends the event and the program. Data that the observer has missed must arrive now, unless the power has failed
 // or the program is told that it has lost its locks.
 func (r *cellRunner) finish() error {
-	if r.cell.Event == promise.LostLink || r.cell.Event == promise.NewLeader {
+	if r.cell.Event != promise.Nothing {
 		r.writer.SetSide(0)
 		r.leader.SetSide(0)
-	}
-	if r.cell.Event != promise.Nothing {
 		r.awaitHealth()
 	}
 	if r.cell.Event == promise.PowerCut {

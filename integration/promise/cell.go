@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Cell is one combination of the table's five columns.
@@ -158,14 +159,20 @@ const (
 	PowerCut  Event = "power-cut"  // of the writer, and of all other machines where the test can do that
 	Reload    Event = "reload"     // of the writer's daemon
 	NewLeader Event = "new-leader" // the leader, a third machine, is lost
+
+	LateLostLink Event = "late-lost-link" // LostLink, but only after LateDelay
 )
+
+// LateDelay is longer than the second for which dfs may postpone a flush, and shorter than the five seconds after which
+// it flushes every file.
+const LateDelay = 3 * time.Second
 
 // The values of the columns. Those of Call are the keys of programs.
 var (
 	writes      = []Write{SmallNew, SmallOld, LargeNew, LargeOld, MapSmallOld, MapLargeNew}
 	Directories = []Directory{WriteThrough, New, Acquired, WriteBackTree}
 	Observers   = []Observer{OtherMount, NextHolder, Snapshot, DependentTask}
-	Events      = []Event{Nothing, LostLink, PowerCut, Reload, NewLeader}
+	Events      = []Event{Nothing, LostLink, PowerCut, Reload, NewLeader, LateLostLink}
 )
 
 // Cells returns the combinations that make sense, as far as their names match a regular expression.
@@ -211,7 +218,18 @@ var redundantCells = []row{
 			Unlock, Downgrade, UnlockNeighbour, UnlockOther, CloseAndUnlockOther, UnlockAgain, UnlockRanges,
 		},
 		observers: []Observer{OtherMount},
-		events:    writerIsLost,
+		events:    []Event{LostLink, PowerCut, LateLostLink},
+	},
+
+	// The late event shows that a flush which may be postponed for a second does happen.
+	{events: []Event{LateLostLink}, observers: []Observer{Snapshot}},
+	{events: []Event{LateLostLink}, writes: append([]Write{LargeOld}, mappedWrites...)},
+	{
+		events: []Event{LateLostLink},
+		calls: []Call{
+			CloseBesideLock, Fsync, Marker, MarkerElsewhere, MarkerInNewDir, MarkerRemoval, Downgrade, UnlockOther,
+			CloseAndUnlockOther, UnlockAgain,
+		},
 	},
 }
 

@@ -62,7 +62,8 @@ var table = []row{
 		outcome:   MayMiss,
 	},
 
-	// Consistency, Locks and Snapshots: in all other cases, every later operation sees the result.
+	// Consistency, Locks and Snapshots: in all other cases, every later operation sees the result. Write-back caching
+	// and postponed unlocks risk only the last second, so that includes LateLostLink.
 	{outcome: Sees},
 }
 
