@@ -174,15 +174,16 @@ func (f *File) uncommittedEnd() int64 {
 
 // Write copies p into the buffer at off. If the buffer has appended bytes that have no offset yet, p might overlap
 // them. Write then does nothing and returns false; the caller must flush the file and try again. The same holds if p
-// overlaps an outdated page, whose merge could take bytes of p for unchanged.
+// overlaps an outdated or merged page, in which the bytes of p would count as changes through a map.
 func (f *File) Write(ev EventContext, off int64, p []byte) bool {
 	end := off + int64(len(p))
-	if f.hasOutdatedPage(off, end) {
+	if f.hasContestedPage(off, end) {
 		f.forgetCommittedPages()
 	}
-	if f.hasOutdatedPage(off, end) || !f.bufferWrite(ev, off, p) {
+	if f.hasContestedPage(off, end) || !f.bufferWrite(ev, off, p) {
 		return false
 	}
+	f.mapped.noteWriteCall(off, end)
 	f.PagesFilled(off, end, AnyIndex) // the kernel may cache the pages that p fills
 	return true
 }

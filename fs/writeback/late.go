@@ -13,7 +13,8 @@ import (
 
 // A change is late after a failed flush, a lost lease, an ended session, or a close that did not wait for its commit.
 // It is overtaken if another mount has since truncated the file or written some of the same bytes, or if that cannot be
-// ruled out. If one change is both, all uncommitted changes of the file go into one conflict copy.
+// ruled out. If one change is both, all uncommitted changes of the file go into one conflict copy. Mapped
+// pages are merged instead (merge.go), and are overtaken only if that fails.
 
 // yieldTries is the number of tries in which a commit that is not late yields to every write of other mounts.
 const yieldTries = 4
@@ -95,8 +96,9 @@ func (f *File) MarkOvertaken() {
 func (f *File) NoteOtherWrite(index uint64, w meta.WrittenRanges) {
 	f.otherWriteIndex = index
 	f.truncGen = max(f.truncGen, w.TruncGen)
+	unmerged := f.mapped.withoutMergeable(w.Ranges)
 	for c := range f.uncommitted() {
-		c.overtaken = c.overtaken || w.TruncGen != 0 || w.Emptied || c.overlaps(w.Ranges...)
+		c.overtaken = c.overtaken || w.TruncGen != 0 || w.Emptied || c.overlaps(unmerged...)
 	}
 }
 

@@ -75,7 +75,7 @@ func (f *File) Merge(m PageMerge, old [][]byte, size int64) {
 
 	for i, pages := range m.Pages {
 		for c := range f.uncommitted() {
-			if len(clipRanges(c.appends, pages.Off, pages.End)) > 0 { // these bytes must stay together
+			if !c.isMergeable(pages) {
 				f.MergeFailed(m)
 				return
 			}
@@ -93,9 +93,20 @@ func (f *File) Merge(m PageMerge, old [][]byte, size int64) {
 		}
 		for page := pages.Off; page < pages.End; page += PageBytes {
 			delete(f.mapped.outdated, page)
+			f.mapped.merged[page] = true
 		}
 	}
 	f.editCount++
+}
+
+// isMergeable reports whether a merge may drop bytes of c from these pages. Appended bytes must stay together. The old
+// bytes may or may not contain an unknown commit. And a close that has succeeded leaves a conflict copy as the only way
+// to tell anybody of a conflict.
+func (c *changeSet) isMergeable(pages Range) bool {
+	if len(clipRanges(c.appends, pages.Off, pages.End)) > 0 {
+		return false
+	}
+	return (c.unknownCommit == nil && !c.promised) || !c.overlaps(pages)
 }
 
 // MergeFailed notes that the old bytes of m cannot be had. The uncommitted changes then go into a conflict copy.

@@ -255,7 +255,7 @@ func (o *commitOverlay) extentRangesIn(off, end int64) (ranges []ExtentRange) {
 
 // Read fills p from the offset off, if one run of the buffered bytes covers all of p. It reports whether it did.
 func (f *File) Read(off int64, p []byte) bool {
-	if f.hasOutdatedPage(off, off+int64(len(p))) {
+	if f.hasContestedPage(off, off+int64(len(p))) {
 		return false
 	}
 

@@ -21,9 +21,13 @@ const recentWritesMin = 64
 
 // mappedPages is the part of a File that knows which pages need a merge. A page is identified by its offset.
 type mappedPages struct {
-	whole    map[int64]bool   // uncommitted pages from a map that no other mount has written to
-	outdated map[int64]uint64 // the other uncommitted pages from a map, each with the log index of the first such write
-	unseen   []unseenWrite    // in log order
+	// Each uncommitted page from a map is in one of these three.
+	whole    map[int64]bool   // no other mount has written to it
+	outdated map[int64]uint64 // it needs a merge; the value is the log index of the first write that it lacks
+	merged   map[int64]bool   // only its changed bytes are left
+
+	mixed  map[int64]bool // those of these pages that also have uncommitted bytes of a write call
+	unseen []unseenWrite  // in log order
 
 	commitCount  uint64 // this mount's commits of the file
 	lastReleased uint64 // log index of the newest of them that has no overlay any more
@@ -65,13 +69,22 @@ func (w *unseenWrite) remove(off, end int64) {
 
 // WriteMapped is Write for pages of a memory map.
 func (f *File) WriteMapped(ev EventContext, off int64, p []byte) bool {
-	if !f.bufferWrite(ev, off, p) {
-		return false
+	m := &f.mapped
+	if m.whole == nil {
+		m.whole = map[int64]bool{}
+		m.outdated = map[int64]uint64{}
+		m.merged = map[int64]bool{}
+		m.mixed = map[int64]bool{}
 	}
 
-	if f.mapped.whole == nil {
-		f.mapped.whole = map[int64]bool{}
-		f.mapped.outdated = map[int64]uint64{}
+	for page := pageFloor(off); page < off+int64(len(p)); page += PageBytes {
+		if !m.whole[page] && !m.isContested(page) && !f.isCommitted(page) {
+			m.mixed[page] = true
+		}
+	}
+
+	if !f.bufferWrite(ev, off, p) {
+		return false
 	}
 	for page := pageFloor(off); page < off+int64(len(p)); page += PageBytes {
 		f.addMappedPage(page)
@@ -81,6 +94,7 @@ func (f *File) WriteMapped(ev EventContext, off int64, p []byte) bool {
 
 // addMappedPage records a page that has just entered the buffer.
 func (f *File) addMappedPage(page int64) {
+	delete(f.mapped.merged, page)
 	if f.mapped.outdated[page] == 0 {
 		f.mapped.whole[page] = true
 	}
@@ -95,10 +109,37 @@ func (f *File) addMappedPage(page int64) {
 			f.buffered.late = true
 			f.buffered.overtaken = true
 		default:
-			f.buffered.overtaken = true
 			f.mapped.outdate(page, w.index)
 		}
 	}
+}
+
+// noteWriteCall notes that a write call has put the bytes [off, end) into the buffer.
+func (m *mappedPages) noteWriteCall(off, end int64) {
+	for page := pageFloor(off); page < end && len(m.whole) > 0; page += PageBytes {
+		if m.whole[page] {
+			m.mixed[page] = true
+		}
+	}
+}
+
+// isContested reports whether another mount has written to an uncommitted page from a map.
+func (m *mappedPages) isContested(page int64) bool { return m.outdated[page] != 0 || m.merged[page] }
+
+// withoutMergeable returns another mount's written ranges without the pages in which a merge preserves them. A merge
+// is no substitute for the conflict copy of a write call, so mixed pages stay.
+func (m *mappedPages) withoutMergeable(ranges []Range) []Range {
+	if len(m.outdated)+len(m.merged) == 0 {
+		return ranges
+	}
+
+	rest := unseenWrite{pages: mergeRanges(slices.Clone(ranges))}
+	for _, page := range slices.AppendSeq(slices.Collect(maps.Keys(m.outdated)), maps.Keys(m.merged)) {
+		if !m.mixed[page] {
+			rest.remove(page, page+PageBytes)
+		}
+	}
+	return rest.pages
 }
 
 // outdate notes that the write with this log index has changed an uncommitted page.
@@ -181,16 +222,20 @@ func (f *File) PagesDropped(index uint64) {
 
 // forgetCommittedPages forgets the pages that have no uncommitted bytes any more.
 func (f *File) forgetCommittedPages() {
-	isCommitted := func(page int64) bool {
-		for c := range f.uncommitted() {
-			if c.touches(page) {
-				return false
-			}
+	maps.DeleteFunc(f.mapped.whole, func(page int64, _ bool) bool { return f.isCommitted(page) })
+	maps.DeleteFunc(f.mapped.outdated, func(page int64, _ uint64) bool { return f.isCommitted(page) })
+	maps.DeleteFunc(f.mapped.merged, func(page int64, _ bool) bool { return f.isCommitted(page) })
+	maps.DeleteFunc(f.mapped.mixed, func(page int64, _ bool) bool { return f.isCommitted(page) })
+}
+
+// isCommitted reports whether a page has no uncommitted bytes.
+func (f *File) isCommitted(page int64) bool {
+	for c := range f.uncommitted() {
+		if c.touches(page) {
+			return false
 		}
-		return true
 	}
-	maps.DeleteFunc(f.mapped.whole, func(page int64, _ bool) bool { return isCommitted(page) })
-	maps.DeleteFunc(f.mapped.outdated, func(page int64, _ uint64) bool { return isCommitted(page) })
+	return true
 }
 
 // touches reports whether c has bytes in a page.
@@ -199,10 +244,10 @@ func (c *changeSet) touches(page int64) (found bool) {
 	return found
 }
 
-// hasOutdatedPage reports whether an uncommitted page with a byte of [off, end) is outdated.
-func (f *File) hasOutdatedPage(off, end int64) bool {
-	for page := pageFloor(off); page < end && len(f.mapped.outdated) > 0; page += PageBytes {
-		if f.mapped.outdated[page] != 0 {
+// hasContestedPage reports whether an uncommitted page with a byte of [off, end) is outdated or merged.
+func (f *File) hasContestedPage(off, end int64) bool {
+	for page := pageFloor(off); page < end && len(f.mapped.outdated)+len(f.mapped.merged) > 0; page += PageBytes {
+		if f.mapped.isContested(page) {
 			return true
 		}
 	}
