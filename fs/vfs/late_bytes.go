@@ -60,6 +60,7 @@ func (f *FS) noteForeignWrites(changes []meta.Change) {
 			if n != nil {
 				n.mu.Lock()
 				n.file.NoteOtherWrite(index, w)
+				n.flushProgress.Send() // a merge may wait for this write
 				n.mu.Unlock()
 			}
 		}

@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs/ledger"
 	"dfs/fs/meta"
+	"dfs/fs/vfs/loss"
 	"dfs/fs/writeback"
 	"dfs/net/fault"
 	"dfs/net/progress"
@@ -51,7 +52,10 @@ func (f *FS) Preparing(changes ...meta.Change) {
 func (f *FS) Unprepared() {
 	a := &f.announced
 	for _, ino := range a.preparedInos {
-		f.files.withNode(ino, func(n *node) { n.file.CancelOutdating(a.preparedIndex) })
+		f.files.withNode(ino, func(n *node) {
+			n.file.CancelOutdating(a.preparedIndex)
+			n.flushProgress.Send()
+		})
 	}
 	a.preparedIndex = 0
 	a.preparedInos = nil
@@ -151,7 +155,7 @@ func (f *FS) DroppingPages(ino meta.Ino) (dropped func()) {
 		n.mu.Lock()
 		n.file.PagesDropped(oldWrite)
 		n.mu.Unlock()
-		_ = f.mergePages(f.backgroundCtx, n, writeback.AnyIndex) // fails only at a stop, whose flush tries again
+		_ = f.mergePages(f.backgroundCtx, n, writeback.AnyIndex) // after a failure, the next flush tries again
 	}
 }
 
@@ -175,7 +179,7 @@ func (n *node) needsMerge(index uint64) bool {
 }
 
 // mergePages returns when no page of n is outdated by a write up to this log index. It waits for no release, and fails
-// only if ctx ends.
+// only if ctx ends or the mount is cut off.
 func (f *FS) mergePages(ctx context.Context, n *node, index uint64) error {
 	if !n.needsMerge(index) {
 		return nil
@@ -196,55 +200,79 @@ func (f *FS) mergePages(ctx context.Context, n *node, index uint64) error {
 			return nil
 		}
 
-		old, size, err := f.readOldBytes(ctx, n, merge)
+		var newest writeback.PageBytesAt
+		old, err := f.readPages(ctx, n, merge.Pages, merge.Base)
+		if err == nil {
+			if err := f.awaitPreparedWrite(ctx, n, merge); err != nil {
+				return err
+			}
+			newest, err = f.readPages(ctx, n, merge.Pages, 0)
+		}
 		if err != nil && ctx.Err() != nil {
 			return err
 		}
 
 		f.lockNode(n)
-		if err == nil {
-			n.file.Merge(merge, old, size)
-		} else {
+		collided := err == nil && n.file.Merge(merge, old, newest)
+		if collided { // before the unlock, so that no fsync succeeds in between
+			f.losses.RecordUncounted(n.ino, loss.FailNextSync, nil)
+		} else if err != nil {
 			n.file.MergeFailed(merge)
 		}
 		f.unlockNode(n)
-		if err != nil {
+
+		if collided {
+			f.reportDropped(n.ino, "two machines changed the same bytes through mmap, and the later value has won")
+		} else if err != nil {
 			f.opts.Log.Warn("cannot merge mapped pages with the writes of another machine", "ino", n.ino, "err", err)
 		}
 	}
 	return nil
 }
 
-// readOldBytes returns the arguments for writeback.File.Merge.
-func (f *FS) readOldBytes(
-	ctx context.Context, n *node, merge writeback.PageMerge,
-) (old [][]byte, size int64, err error) {
+// awaitPreparedWrite waits until the write that has caused a merge is applied or discarded.
+func (f *FS) awaitPreparedWrite(ctx context.Context, n *node, merge writeback.PageMerge) error {
+	for {
+		poll, cancel := context.WithTimeout(ctx, statePoll)
+		err := n.waitUntil(poll, func() bool { return !n.file.MustAwaitWrite(merge) })
+		cancel()
+		if err == nil || ctx.Err() != nil || f.opts.CutOff() != nil {
+			return err
+		}
+	}
+}
+
+// readPages returns pages of the view at index (0: the newest), with this mount's later commits.
+func (f *FS) readPages(
+	ctx context.Context, n *node, pages []meta.ByteRange, index uint64,
+) (at writeback.PageBytesAt, err error) {
 	ctx, cancel := progress.WithIdleTimeout(ctx, f.opts.Stretch(f.opts.FlushTimeout))
 	defer cancel()
 
-	v, err := f.store.At(merge.Base)
+	v, err := f.store.At(index)
 	if err != nil {
-		return nil, 0, err
+		return at, err
 	}
 	defer v.Close()
-	if v.Index() != merge.Base || (f.opts.OldestView != nil && f.opts.OldestView() > merge.Base) {
-		return nil, 0, fault.New("read old bytes", fault.Stale, "the state at log index %d is gone", merge.Base)
+	if index != 0 && (v.Index() != index || (f.opts.OldestView != nil && f.opts.OldestView() > index)) {
+		return at, fault.New("read old bytes", fault.Stale, "the state at log index %d is gone", index)
 	}
 
 	st, err := v.Stat(n.ino)
 	if err != nil {
-		return nil, 0, err
+		return at, err
 	}
 
+	at = writeback.PageBytesAt{Index: v.Index(), Size: st.Size}
 	var reads []func() error
-	for _, r := range merge.Pages {
+	for _, r := range pages {
 		pieces, err := piecesToRead(v, &st, r.Off, r.End-r.Off, 0)
 		if err != nil {
-			return nil, 0, err
+			return at, err
 		}
-		overlay, err := f.overlayOf(ctx, n, merge.Base, st, r.Off, r.End-r.Off)
+		overlay, err := f.overlayOf(ctx, n, v.Index(), st, r.Off, r.End-r.Off)
 		if err != nil {
-			return nil, 0, err
+			return at, err
 		}
 
 		var committed writeback.ReadOverlay
@@ -255,8 +283,8 @@ func (f *FS) readOldBytes(
 		committed.Committed = append(committed.Committed, overlay.Committed...)
 
 		p := make([]byte, r.End-r.Off)
-		old = append(old, p)
+		at.Ranges = append(at.Ranges, p)
 		reads = append(reads, func() error { return f.applyOverlay(ctx, n.ino, committed, r.Off, p) })
 	}
-	return old, st.Size, inParallel(reads)
+	return at, inParallel(reads)
 }

@@ -172,7 +172,7 @@ func (f *FS) checkAndWrite(
 		done += len(part)
 	}
 
-	if h.mode.Sync {
+	if h.mode.Sync && source != fromMap { // msync sends its own fsync, which must get any error
 		if err := f.Fsync(ctx, id); err != nil {
 			return 0, err
 		}

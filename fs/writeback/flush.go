@@ -38,7 +38,7 @@ type Flush struct {
 	dropReason       error  // if not nil, the bytes must be dropped; see LoseLocks
 	expectedSize     int64  // size that the flush's next op expects the file to have
 	movedAppends     []byte // appended bytes that need a new offset, because another mount changed the size
-	merged           bool   // a merge has dropped some of the bytes since the pieces were cut
+	merged           bool   // a merge has dropped or added bytes since the pieces were cut
 
 	// prerequisite, if not nil, must end before this flush reads old blocks; see changesOldBlocksOf.
 	prerequisite  *Flush

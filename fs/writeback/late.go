@@ -95,6 +95,7 @@ func (f *File) MarkOvertaken() {
 // write, which has the given log index.
 func (f *File) NoteOtherWrite(index uint64, w meta.WrittenRanges) {
 	f.otherWriteIndex = index
+	f.mapped.announced = 0
 	f.truncGen = max(f.truncGen, w.TruncGen)
 	unmerged := f.mapped.withoutMergeable(w.Ranges)
 	for c := range f.uncommitted() {

@@ -21,7 +21,7 @@ const AnyIndex = math.MaxUint64
 type PageMerge struct {
 	Base        uint64
 	Pages       []Range // sorted and disjoint
-	commitCount uint64
+	baseChanges uint64
 }
 
 // NeedsMerge reports whether a write up to this log index has outdated an uncommitted page. The view with that index
@@ -58,60 +58,93 @@ func (f *File) NextMerge() (m PageMerge, ok bool) {
 			m.Pages = append(m.Pages, Range{Off: page, End: page + PageBytes})
 		}
 	}
-	return PageMerge{oldest - 1, mergeRanges(m.Pages), f.mapped.commitCount}, true
+	return PageMerge{oldest - 1, mergeRanges(m.Pages), f.mapped.baseChanges}, true
 }
 
-// Merge drops the unchanged bytes from the pages of m. old has the old bytes of each range, with zeros beyond the end
-// of the file, and is overwritten. size is the size of the file in the view. If this mount has committed bytes since
-// NextMerge, old may lack them, so Merge leaves the pages to the next one.
-func (f *File) Merge(m PageMerge, old [][]byte, size int64) {
-	if m.commitCount != f.mapped.commitCount {
-		return
+// MustAwaitWrite reports whether the write that has outdated the pages of m is only prepared. Merge needs its bytes.
+func (f *File) MustAwaitWrite(m PageMerge) bool { return f.mapped.announced == m.Base+1 }
+
+// PageBytesAt has the bytes of each range of a PageMerge in one view, with zeros beyond the end of the file.
+type PageBytesAt struct {
+	Index  uint64 // of the view
+	Size   int64  // of the file in the view
+	Ranges [][]byte
+}
+
+// Merge drops the unchanged bytes from the pages of m. If old has become obsolete since NextMerge, as after a commit
+// of this mount, it leaves the pages to the next merge. It reports whether it has found a collision.
+func (f *File) Merge(m PageMerge, old, newest PageBytesAt) (collided bool) {
+	if m.baseChanges != f.mapped.baseChanges {
+		return false
 	}
-	if f.mapped.lastReleased > m.Base {
+	mergeable := f.mapped.lastReleased <= m.Base
+	for c := range f.uncommitted() {
+		mergeable = mergeable && c.isMergeable(m.Pages)
+	}
+	if !mergeable {
 		f.MergeFailed(m)
-		return
+		return false
 	}
 
-	for i, pages := range m.Pages {
-		for c := range f.uncommitted() {
-			if !c.isMergeable(pages) {
-				f.MergeFailed(m)
-				return
-			}
+	var pages []byteRun // as they are after the change sets that are merged so far
+	for i, r := range m.Pages {
+		pages = append(pages, byteRun{r.Off, slices.Clone(old.Ranges[i])})
+	}
+	merge := func(c *changeSet, from int64) (changed bool) {
+		var words []byteRun
+		for i, page := range pages {
+			changed = c.dropUnchanged(page, from, old.Size) || changed
+			words = append(words, c.collidingWords(page, from, old.Ranges[i], newest.Ranges[i], newest.Size)...)
 		}
+		if len(words) > 0 {
+			collided, changed = true, true
+			c.bytes = c.bytes.copyAfter(0) // a flush may be reading the runs
+		}
+		for _, word := range words {
+			c.bytes.write(word.off, word.data)
+		}
+		return changed
+	}
 
-		for _, fl := range f.flushes {
-			if fl.dropReason == nil && fl.conflictCopy == nil {
-				fl.merged = fl.dropUnchanged(byteRun{pages.Off, old[i]}, fl.committedTo, size) || fl.merged
-			}
+	for _, fl := range f.flushes {
+		if fl.dropReason == nil && fl.conflictCopy == nil {
+			fl.merged = merge(&fl.changeSet, fl.committedTo) || fl.merged
 		}
-		for _, c := range f.pendingChanges() {
-			if c.conflictCopy == nil {
-				c.dropUnchanged(byteRun{pages.Off, old[i]}, 0, size)
-			}
+	}
+	for _, c := range f.pendingChanges() {
+		if c.conflictCopy == nil {
+			merge(c, 0)
 		}
-		for page := pages.Off; page < pages.End; page += PageBytes {
+	}
+
+	for _, r := range m.Pages {
+		for page := r.Off; page < r.End; page += PageBytes {
 			delete(f.mapped.outdated, page)
 			f.mapped.merged[page] = true
+			for _, w := range f.mapped.unseen {
+				if w.index > newest.Index && w.covers(page) { // it may collide, too
+					f.mapped.outdate(page, w.index)
+				}
+			}
 		}
 	}
 	f.editCount++
+	return collided
 }
 
 // isMergeable reports whether a merge may drop bytes of c from these pages. Appended bytes must stay together. The old
 // bytes may or may not contain an unknown commit. And a close that has succeeded leaves a conflict copy as the only way
 // to tell anybody of a conflict.
-func (c *changeSet) isMergeable(pages Range) bool {
-	if len(clipRanges(c.appends, pages.Off, pages.End)) > 0 {
+func (c *changeSet) isMergeable(pages []Range) bool {
+	if slices.ContainsFunc(pages, func(r Range) bool { return len(clipRanges(c.appends, r.Off, r.End)) > 0 }) {
 		return false
 	}
-	return (c.unknownCommit == nil && !c.promised) || !c.overlaps(pages)
+	return (c.unknownCommit == nil && !c.promised) || !c.overlaps(pages...)
 }
 
 // MergeFailed notes that the old bytes of m cannot be had. The uncommitted changes then go into a conflict copy.
 func (f *File) MergeFailed(m PageMerge) {
-	if m.commitCount == f.mapped.commitCount {
+	if m.baseChanges == f.mapped.baseChanges {
 		f.MarkOvertaken()
 		clear(f.mapped.outdated)
 	}

@@ -37,7 +37,7 @@ func (f *File) noteCommit(fl *Flush, proposal *commitProposal, result ProposeRes
 	if !result.Visible {
 		f.addOverlay(proposal.op, result.Result.Index, fl.writtenRanges(proposal.committedTo))
 	} else {
-		f.mapped.commitCount++
+		f.mapped.baseChanges++
 	}
 	fl.committedTo = proposal.committedTo
 	fl.expectedSize = max(fl.expectedSize, proposal.op.End)
@@ -68,7 +68,7 @@ func (fl *Flush) writtenRanges(end int64) (ranges []Range) {
 // addOverlay adds an overlay for op, which was applied at index. written has the byte ranges that op has written.
 // It may be nil for an append.
 func (f *File) addOverlay(op *meta.Commit, index uint64, written []Range) {
-	f.mapped.commitCount++
+	f.mapped.baseChanges++
 	if index == 0 { // all views contain it
 		return
 	}

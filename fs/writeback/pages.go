@@ -29,8 +29,9 @@ type mappedPages struct {
 	mixed  map[int64]bool // those of these pages that also have uncommitted bytes of a write call
 	unseen []unseenWrite  // in log order
 
-	commitCount  uint64 // this mount's commits of the file
-	lastReleased uint64 // log index of the newest of them that has no overlay any more
+	announced    uint64 // log index of a write that OutdatePages has got, but NoteOtherWrite has not; 0: none
+	baseChanges  uint64 // counts this mount's commits, and other changes of a merge's old bytes
+	lastReleased uint64 // log index of this mount's newest commit that has no overlay any more
 }
 
 // unseenWrite is a write of another mount that cached pages of the kernel may lack.
@@ -145,7 +146,11 @@ func (m *mappedPages) withoutMergeable(ranges []Range) []Range {
 // outdate notes that the write with this log index has changed an uncommitted page.
 func (m *mappedPages) outdate(page int64, index uint64) {
 	delete(m.whole, page)
-	if m.outdated[page] == 0 {
+	delete(m.merged, page)
+	if index < m.outdated[page] {
+		m.baseChanges++
+	}
+	if m.outdated[page] == 0 || index < m.outdated[page] {
 		m.outdated[page] = index
 	}
 }
@@ -153,9 +158,10 @@ func (m *mappedPages) outdate(page int64, index uint64) {
 // OutdatePages notes that another mount writes to these ranges with the log entry at index. Call it before this mount
 // shows or acknowledges that entry. mappable says that a program may have a writable map of the file.
 func (f *File) OutdatePages(index uint64, ranges []Range, mappable bool) {
-	if !mappable && len(f.mapped.whole) == 0 {
+	if !mappable && len(f.mapped.whole)+len(f.mapped.outdated)+len(f.mapped.merged) == 0 {
 		return
 	}
+	f.mapped.announced = index
 
 	w := unseenWrite{index: index}
 	for _, r := range ranges {
@@ -168,7 +174,14 @@ func (f *File) OutdatePages(index uint64, ranges []Range, mappable bool) {
 			f.mapped.outdate(page, index)
 		}
 	}
-	if mappable && len(w.pages) > 0 {
+	for c := range f.uncommitted() {
+		for page := range f.mapped.merged { // it may collide with this write
+			if w.covers(page) && c.overlaps(clipRanges(ranges, page, page+PageBytes)...) {
+				f.mapped.outdate(page, index)
+			}
+		}
+	}
+	if len(w.pages) > 0 {
 		f.mapped.unseen = append(f.mapped.unseen, w)
 	}
 }
@@ -188,6 +201,7 @@ func (f *File) InheritUnseenWrites(index uint64, r Range) {
 
 // CancelOutdating notes that the prepared log entry at index will not be applied.
 func (f *File) CancelOutdating(index uint64) {
+	f.mapped.announced = 0
 	f.mapped.unseen = slices.DeleteFunc(f.mapped.unseen, func(w unseenWrite) bool {
 		return w.index == index && !w.hidden
 	})

@@ -209,7 +209,8 @@ func (m *mount) stepDrop(id uint64) bool {
 func (m *mount) stepMerge() {
 	k := &m.kernel
 	if k.merge != nil {
-		m.file.Merge(k.merge.PageMerge, k.merge.old, m.size())
+		old := writeback.PageBytesAt{Index: m.core.Applied(), Size: m.size(), Ranges: k.merge.old}
+		m.file.Merge(k.merge.PageMerge, old, old)
 		k.merge = nil
 		m.report.Merges++
 		return
