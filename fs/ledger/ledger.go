@@ -36,7 +36,7 @@ type RecordKind uint8
 const (
 	Inode   RecordKind = iota + 1 // the kernel may know Ino; Count: its references, or more
 	Handle                        // ID is an open of Ino by PID
-	File                          // Ino was written
+	File                          // Ino was written; Count: its spool was checked against writes up to this log index
 	Lock                          // owner ID, of process PID, counts on a lock on the bytes [Count, End) of Ino
 	Locker                        // owner ID has asked for locks on Ino through the handle Count
 	Direct                        // the kernel does not cache the pages of handle ID

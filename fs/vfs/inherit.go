@@ -152,6 +152,7 @@ func (f *FS) inheritFile(r *ledger.Record, e ledger.RecordContent) {
 	case e.Has(loss.Unreported): // FS.losses has taken over the record
 	case e.Has(flagSpooled):
 		f.inherited.spools[meta.Ino(e.Ino)] = r
+		f.inheritSpool(meta.Ino(e.Ino), e.Count)
 	case n == nil:
 		f.opts.Ledger.Remove(r)
 	default:

@@ -48,6 +48,7 @@ func (f *FS) noteRenewedLease() {
 // writesSeen.
 func (f *FS) noteForeignWrites(changes []meta.Change) {
 	var index uint64
+	var written []*node
 	for _, c := range changes {
 		index = c.Index
 		if len(c.Writes) == 0 || !f.isForeignSession(c.Session) {
@@ -60,10 +61,18 @@ func (f *FS) noteForeignWrites(changes []meta.Change) {
 			if n != nil {
 				n.mu.Lock()
 				n.file.NoteOtherWrite(index, w)
+				n.spool.inherited.hear(c, w)
 				n.flushProgress.Send() // a merge may wait for this write
 				n.mu.Unlock()
+				written = append(written, n)
 			}
 		}
+	}
+
+	for _, n := range written {
+		n.mu.Lock()
+		f.markSpoolChecked(n, index)
+		n.mu.Unlock()
 	}
 
 	// The first entry after a start or a snapshot begins a new range.

@@ -17,11 +17,15 @@ import (
 // A spool has either all uncommitted writes of its file or none. It never has a write whose commit is known, because
 // another mount may have replaced those bytes since. It consists of pairs of numbers: first the session and a log index
 // from before the writes, and then the offset and the length of each write, followed by its bytes.
+//
+// A repeated write must not replace newer bytes of another mount. The last daemon has checked the writes up to the log
+// index in the file's ledger record, and the next one sees the later ones while it catches up with the log.
 
 const (
-	spoolWriteMax = 64 << 10 // the largest write that is copied
-	spoolBytesMax = 8 << 20  // the longest spool
-	pairBytes     = 16       // a pair of 64-bit numbers
+	spoolWriteMax  = 64 << 10 // the largest write that is copied
+	spoolBytesMax  = 8 << 20  // the longest spool
+	pairBytes      = 16       // a pair of 64-bit numbers
+	heardRangesMax = 1 << 16  // of inheritedSpool.heard
 )
 
 // writeSpool is the copy of a node's uncommitted writes. node.mu guards it.
@@ -30,6 +34,74 @@ type writeSpool struct {
 	incomplete bool   // the file has changes, but the spool is empty
 	editCount  uint64 // the value of File.Edits up to which the spool has the changes
 	startIndex uint64 // a log index from before its first write
+
+	inherited *inheritedSpool // nil once the spool of the last daemon is repeated
+}
+
+// inheritedSpool has the writes to a file since the last daemon has checked its spool against them.
+type inheritedSpool struct {
+	checkedTo  uint64     // no write up to this log index has overtaken the spool
+	startIndex uint64     // of the state with which this daemon has started; 0: it lacked the file
+	startInode meta.Inode // in that state
+
+	heard       []heardWrite // since the start, unless takeMissed has taken them
+	heardRanges int          // counts the ranges that were added to heard
+	missed      writeback.MissedWrites
+}
+
+// heardWrite is a write of a session other than this daemon's.
+type heardWrite struct {
+	meta.WrittenRanges
+	index, session uint64
+}
+
+// inheritSpool pins the node of a file with a spool until replaySpool, so that it collects other mounts' writes.
+func (f *FS) inheritSpool(ino meta.Ino, checkedTo uint64) {
+	s := &inheritedSpool{checkedTo: checkedTo}
+	_ = f.withNewest(func(v meta.View) (err error) { // that state may be older than the file
+		if s.startInode, err = v.Stat(ino); err == nil {
+			s.startIndex = v.Index()
+		}
+		return err
+	})
+	f.files.pin(ino).spool.inherited = s
+}
+
+// hear adds a write of the change c. s may be nil.
+func (s *inheritedSpool) hear(c meta.Change, w meta.WrittenRanges) {
+	if s == nil {
+		return
+	}
+	s.heardRanges += 1 + len(w.Ranges)
+	if s.heardRanges > heardRangesMax {
+		s.missed.Unknown = true
+	} else {
+		s.heard = append(s.heard, heardWrite{w, c.Index, c.Session})
+	}
+}
+
+// markSpoolChecked tells the next daemon that no write up to index has overtaken the spool of n, if that is so. Call it
+// when n has got all writes of that log entry.
+func (f *FS) markSpoolChecked(n *node, index uint64) {
+	if n.spool.Len() > 0 && f.hasSeenWritesAfter(n.spool.startIndex) && !n.file.RepeatMayOverwrite() {
+		n.ledgerRecord.SetCount(index)
+	}
+}
+
+// hasSeenWritesAfter reports whether the nodes were told of all writes that this peer has applied after index.
+func (f *FS) hasSeenWritesAfter(index uint64) bool {
+	return f.writesSeen.to.Load() != 0 && f.writesSeen.from.Load() <= index
+}
+
+// takeMissed returns the writes that the spool was not checked against, except those of the session that wrote it.
+func (s *inheritedSpool) takeMissed(session uint64) *writeback.MissedWrites {
+	for _, w := range s.heard {
+		if w.index > s.checkedTo && w.session != session {
+			s.missed.Add(w.WrittenRanges)
+		}
+	}
+	s.heard = nil
+	return &s.missed
 }
 
 // spoolWrite adds to the spool a write that has just gone into the buffer of n. A large write empties the spool
@@ -133,6 +205,11 @@ func (f *FS) replaySpools(ctx context.Context) {
 
 // replaySpool repeats the writes in a spool. They are late, so they never replace newer bytes of another mount.
 func (f *FS) replaySpool(ctx context.Context, ino meta.Ino, spool []byte) error {
+	n := f.files.pinExisting(ino)
+	f.files.unpin(n) // the pin of inheritSpool
+	defer f.files.unpin(n)
+	inherited := n.spool.inherited
+	defer f.files.withNode(ino, func(n *node) { n.spool.inherited = nil })
 	if len(spool) < pairBytes {
 		return nil
 	}
@@ -143,9 +220,6 @@ func (f *FS) replaySpool(ctx context.Context, ino meta.Ino, spool []byte) error 
 		return a, b
 	}
 	session, startIndex := readPair()
-
-	n := f.files.pin(ino)
-	defer f.files.unpin(n)
 	droppedBefore := f.losses.HasUnreportedLoss(ino)
 
 	var st meta.Inode
@@ -156,8 +230,21 @@ func (f *FS) replaySpool(ctx context.Context, ino meta.Ino, spool []byte) error 
 		return err
 	})
 
-	// The writes are overtaken if another mount has written the file since the spool began.
-	overtaken := st.DataGen > startIndex && st.Writer != 0 && st.Writer != session && f.isForeignSession(st.Writer)
+	// The spool is also valid in any state without a later write of another mount.
+	inherited.checkedTo = max(inherited.checkedTo, startIndex)
+	hasUncheckedWrite := func(st meta.Inode) bool {
+		return st.DataGen > inherited.checkedTo && st.Writer != 0 && st.Writer != session &&
+			f.isForeignSession(st.Writer)
+	}
+	if !hasUncheckedWrite(inherited.startInode) {
+		inherited.checkedTo = max(inherited.checkedTo, inherited.startIndex)
+	}
+	if !hasUncheckedWrite(st) {
+		inherited.checkedTo = index
+	} else if !f.hasSeenWritesAfter(inherited.checkedTo) {
+		f.files.withNode(ino, func(*node) { inherited.missed.Unknown = true })
+	}
+
 	f.observeInode(n, st)
 	for h := newFileHandle(n, OpenMode{}); err == nil && len(spool) >= pairBytes; {
 		off, size := readPair()
@@ -168,7 +255,7 @@ func (f *FS) replaySpool(ctx context.Context, ino meta.Ino, spool []byte) error 
 		spool = spool[size:]
 		err = f.modifyFile(ctx, h, bufferedWrite, func(event writeback.EventContext) bool {
 			event.Applied = index
-			return n.file.Repeat(event, int64(off), p, overtaken)
+			return n.file.Repeat(event, int64(off), p, inherited.takeMissed(session))
 		})
 	}
 

@@ -1,6 +1,10 @@
 package writeback
 
-import "slices"
+import (
+	"slices"
+
+	"dfs/fs/meta"
+)
 
 // The next daemon can repeat the uncommitted writes of this one, from a copy that fs/vfs keeps (fs/vfs/spool.go). It
 // does not learn whether the last commit was applied, so repeating the writes must give the same file in both cases.
@@ -62,10 +66,45 @@ func (f *File) ForEachWrite(write func(off int64, p []byte)) {
 	visit(&f.buffered, AtEnd)
 }
 
+// RepeatMayOverwrite reports whether a repetition of the uncommitted writes might replace bytes of a write that
+// NoteOtherWrite has got. Appended bytes always might, because ForEachWrite can give them an outdated offset.
+func (f *File) RepeatMayOverwrite() bool {
+	for c := range f.uncommitted() {
+		if c.overtaken || len(c.appends) > 0 {
+			return true
+		}
+	}
+	return len(f.mapped.outdated) > 0 || f.Appending()
+}
+
+// MissedWrites has the writes of other mounts that have followed the uncommitted writes of the previous daemon.
+type MissedWrites struct {
+	Unknown  bool // they may have been anywhere
+	ranges   []Range
+	unsorted bool
+}
+
+// Add adds a write. A truncation counts as a write to any byte.
+func (m *MissedWrites) Add(w meta.WrittenRanges) {
+	m.Unknown = m.Unknown || w.TruncGen != 0 || w.Emptied
+	m.ranges = append(m.ranges, w.Ranges...)
+	m.unsorted = true
+}
+
+// overlaps reports whether one of the writes may have been to [off, end).
+func (m *MissedWrites) overlaps(off, end int64) bool {
+	if m.unsorted {
+		m.ranges = mergeRanges(m.ranges)
+		m.unsorted = false
+	}
+	i := firstAfter(m.ranges, off)
+	return m.Unknown || (i < len(m.ranges) && m.ranges[i].Off < end)
+}
+
 // Repeat buffers a write that ForEachWrite has listed in the previous daemon, as a late change. Like Write, it returns
-// false if the caller must flush the file and try again. othersWrote says that another mount has written to unknown
-// bytes of the file between that write and ev.Applied.
-func (f *File) Repeat(ev EventContext, off int64, p []byte, othersWrote bool) (done bool) {
+// false if the caller must flush the file and try again. missed must have all writes that NoteOtherWrite has
+// got so far, unless they are older than this write.
+func (f *File) Repeat(ev EventContext, off int64, p []byte, missed *MissedWrites) (done bool) {
 	switch {
 	case off == AtEnd:
 		done = f.Append(ev, p)
@@ -76,10 +115,9 @@ func (f *File) Repeat(ev EventContext, off int64, p []byte, othersWrote bool) (d
 	}
 
 	if done {
-		// Any other write may have been to the same bytes. A tail replaces none, because it goes to the end.
-		othersWrote = othersWrote || f.otherWriteIndex > ev.Applied
+		// A tail replaces no bytes, because it goes to the end.
 		f.buffered.late = true
-		f.buffered.overtaken = f.buffered.overtaken || (othersWrote && off != AtEnd)
+		f.buffered.overtaken = f.buffered.overtaken || (off != AtEnd && missed.overlaps(off, off+int64(len(p))))
 	}
 	return done
 }
