@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"context"
+	"math"
 	"math/rand/v2"
 	"testing"
 
@@ -87,5 +88,49 @@ func TestReplayAfterRepeatedCommitKeepsNewerBytes(t *testing.T) {
 	m.killAndCompare()
 	if got, _ := m.read(); s.fault != "" || got != want {
 		t.Errorf("the next daemon finds %v, want %v; %s", got, want, s.fault)
+	}
+}
+
+// A stale page is not merged during a conflict. Here that conflict belongs only to a commit whose answer was lost, and
+// which turns out to have succeeded. The page must not be committed whole afterwards.
+func TestUnmergedPageIsNotCommittedAfterConflictEnds(t *testing.T) {
+	s := &sim{
+		opts: Options{Shared: true, Mapped: true},
+		rng:  rand.New(rand.NewPCG(0, 0)),
+		disk: newExtentStore(),
+		hash: func(string) {},
+	}
+	if err := s.begin(); err != nil {
+		t.Fatal(err)
+	}
+	m, other := s.mounts[0], s.mounts[1]
+	m.kernel.mayDivert = true
+
+	m.file.Write(s.eventContext(m), writeback.PageBytes, []byte("m"))
+	for flush := m.flush(writeback.FlushOptions{}); !flush.ended; m.stepFlush(flush) {
+		if a, ok := flush.action.(writeback.ProposeCommit); ok {
+			res, err := m.apply(a.Op)
+			happened := func(context.Context) (bool, uint64, error) { return true, res.Index, err }
+			flush.result = writeback.ProposeResult{Err: &meta.UnknownOutcome{Err: fault.Timeout, Outcome: happened}}
+		}
+	}
+
+	other.catchUp(math.MaxUint64)
+	other.file.Write(s.eventContext(other), 0, []byte("o"))
+	other.file.Write(s.eventContext(other), writeback.PageBytes, []byte("o"))
+	other.finishFlushes()
+	m.catchUp(math.MaxUint64)
+
+	stalePage := make([]byte, writeback.PageBytes)
+	stalePage[1] = 'm'
+	m.file.WriteMapped(s.eventContext(m), 0, stalePage)
+	if _, merges := m.file.NextMerge(); merges {
+		t.Fatal("the page is merged during the conflict")
+	}
+	m.finishFlushes()
+
+	if got, _ := m.read(); s.fault != "" || got.data[0] != 'o' || s.report.Conflicts != 1 {
+		t.Errorf("got %q and %d conflict copies, want the other mount's byte and one copy; %s", got.data[:2],
+			s.report.Conflicts, s.fault)
 	}
 }

@@ -161,6 +161,9 @@ func (m *mount) notifyNext() bool {
 	delete(m.begunNotifies, id)
 	m.pendingNotifies = slices.Delete(m.pendingNotifies, i, i+1)
 	m.core.NotifyDone(id)
+	if !m.kernel.leaseless {
+		m.kernel.droppedTo = m.core.Acked().Prefix
+	}
 	m.pendingNotifies = append(m.pendingNotifies, m.core.TakeNotifies()...)
 	return true
 }

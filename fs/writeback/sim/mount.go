@@ -327,6 +327,7 @@ func (s *sim) recordApplied(op meta.Commit) {
 func (m *mount) proposeAndLoseAnswer(op meta.Commit) writeback.ActionResult {
 	m.disk.markExtents(op, func(stored *storedExtent) { stored.outcomeUnknown = true })
 
+	m.kernel.mayDivert = m.opts.Mapped
 	happened := false
 	index := uint64(0)
 	applyOp := func() {

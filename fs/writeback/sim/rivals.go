@@ -107,6 +107,7 @@ func (m *mount) recordFence() {
 	m.fences++
 	m.report.Conflicts++
 	m.mayLoseUnclosed()
+	m.endMappingProgram()
 }
 
 // hasConflict reports whether the mount has a late write on its way, and one that a rival has crossed.
@@ -176,14 +177,13 @@ func (m *mount) loseLease() {
 
 // markFlushed marks the mount's ended writes as flushed, after a flush has succeeded.
 func (m *mount) markFlushed() {
-	m.kernel.flushFailed = m.kernel.flushFailed && m.file.Unflushed()
+	m.kernel.mayDivert = m.kernel.mayDivert && m.file.Unflushed()
 	for _, w := range m.rivalWrites {
 		w.flushed = w.flushed || (w.writer == m && w.ended)
 	}
 }
 
 func (m *mount) markWritesLate() {
-	m.kernel.flushFailed = true
 	for _, w := range m.rivalWrites {
 		w.late = w.late || w.writer == m
 	}

@@ -76,6 +76,9 @@ const (
 	CopyAlways         BrokenRule = "all late bytes go into a conflict copy"
 	CommitWholePages   BrokenRule = "mapped pages count as ordinary writes"
 	AckBeforeMerge     BrokenRule = "a mount acknowledges a write before it has the old bytes of its mapped pages"
+	IgnoreCollisions   BrokenRule = "a merge does not look at the other mount's bytes"
+	ForgetUnseenWrites BrokenRule = "the next daemon does not learn which writes the kernel's pages lack"
+	RepeatBlindly      BrokenRule = "the next daemon repeats writes whatever other mounts have written since"
 	IgnoreLease        BrokenRule = "a mount answers without a lease"
 )
 
@@ -83,6 +86,7 @@ const (
 type Options struct {
 	Seed        uint64
 	Faults      bool // there is no space for bytes, ops are refused, answers are lost
+	LostLeases  bool // with Mapped: mounts lose their leases
 	Crashes     bool // daemons are killed
 	SessionEnds bool // sessions end
 	PowerCuts   bool // peers lose power
@@ -117,6 +121,9 @@ type Report struct {
 	Acquires    int // of a file that has bytes
 	Conflicts   int // conflict copies
 	Merges      int // of mapped pages
+	LateMerges  int // of late pages
+	Collisions  int // merges that have kept a whole word
+	Repeats     int // crashes after which the next daemon has repeated mapped pages
 	Truncations int // by rivals
 	Inline      int // times that the bytes went to the inode
 	Shortened   int // ends that a blackout has taken
@@ -140,12 +147,13 @@ type sim struct {
 	ino         meta.Ino
 	region      writeback.Range // the region of the file that programs write
 	model       fileModel
-	cells       []cellVersions   // see Options.Shared
-	rivalWrites []*rivalWrite    // see Options.Rivals
-	slots       []uint32         // with Options.Rivals: the number of the write that each slot must have; 0: zeros
-	starved     []*extent.Extent // the first extent of each commit that may pass over newer writes
-	changes     []meta.Change    // with Options.Shared: the changes of the log since the set-up
-	faultsEnded bool             // there are no more faults
+	cells       []cellVersions           // see Options.Shared
+	rivalWrites []*rivalWrite            // see Options.Rivals
+	slots       []uint32                 // with Options.Rivals: the number of the write that each slot must have; 0: zeros
+	starved     []*extent.Extent         // the first extent of each commit that may pass over newer writes
+	wordValues  map[[wordBytes]byte]bool // with Options.Mapped: all values that programs have stored in the shared word
+	changes     []meta.Change            // with Options.Shared: the changes of the log since the set-up
+	faultsEnded bool                     // there are no more faults
 	fault       string
 	report      Report
 	hash        func(string) // adds an event to Report.Hash

@@ -42,6 +42,10 @@ var historyKinds = []struct {
 	{"SharedAndFaults", Options{Shared: true, Faults: true}},
 	{"Mapped", Options{Shared: true, Mapped: true, Steps: 2000}},
 	{"MappedAndFaults", Options{Shared: true, Mapped: true, Faults: true, Steps: 2000}},
+	{"MappedAndLostLeases", Options{Shared: true, Mapped: true, LostLeases: true, Steps: 2000}},
+	{"MappedAndCrashes", Options{Shared: true, Mapped: true, Crashes: true, Steps: 2000}},
+	{"MappedEverything",
+		Options{Shared: true, Mapped: true, LostLeases: true, Crashes: true, Faults: true, Steps: 2000}},
 	{"Rivals", Options{Rivals: true, Faults: true}},
 	{"CrowdedRivals", Options{Rivals: true, Crowded: true, Steps: 4000}},
 	{"CrowdedRivalsAndFaults", Options{Rivals: true, Crowded: true, Faults: true}},
@@ -98,14 +102,6 @@ func historyCount(opts Options) int {
 	return testenv.ByTier(2, 25, 5000)
 }
 
-// In this history a stale page arrives while an overtaken commit has an unknown outcome, and that commit then succeeds.
-func TestUnmergedPageIsNotCommittedAfterConflictEnds(t *testing.T) {
-	r := runSeeded(t, Options{Seed: 549163192163, Shared: true, Mapped: true, Faults: true, Steps: 2000})
-	if r.Fault != "" || r.Conflicts == 0 {
-		t.Errorf("fault %q and %d conflict copies, want the page in a copy", r.Fault, r.Conflicts)
-	}
-}
-
 // TestSim simulates histories and expects that no promise is broken.
 func TestSim(t *testing.T) {
 	for _, kind := range historyKinds {
@@ -137,6 +133,9 @@ func TestSim(t *testing.T) {
 				sum.Acquires += r.Acquires
 				sum.Conflicts += r.Conflicts
 				sum.Merges += r.Merges
+				sum.LateMerges += r.LateMerges
+				sum.Collisions += r.Collisions
+				sum.Repeats += r.Repeats
 				sum.Truncations += r.Truncations
 				sum.Raft.Add(r.Raft)
 
@@ -168,8 +167,8 @@ func TestSim(t *testing.T) {
 			if kind.opts.Rivals && n >= 25 && sum.Truncations == 0 {
 				t.Error("no rival has truncated the file")
 			}
-			if kind.opts.Mapped && n > 1 && sum.Merges < n {
-				t.Errorf("only %d merges", sum.Merges)
+			if kind.opts.Mapped && n > 1 {
+				checkMappedReached(t, kind.opts, n, sum)
 			}
 			if kind.opts.LoggedExtents && sum.Logged < n {
 				t.Errorf("only %d commits carried an extent", sum.Logged)
@@ -181,6 +180,18 @@ func TestSim(t *testing.T) {
 				checkReached(t, kind.opts, n, sum)
 			}
 		})
+	}
+}
+
+// checkMappedReached expects that n histories with Options.Mapped have reached the states for which they exist.
+func checkMappedReached(t *testing.T, opts Options, n int, sum Report) {
+	t.Logf("%d late merges, %d collisions, %d repeats", sum.LateMerges, sum.Collisions, sum.Repeats)
+	if sum.Merges < n {
+		t.Errorf("only %d merges", sum.Merges)
+	}
+	if n >= 25 && (sum.Collisions == 0 || (opts.LostLeases && sum.LateMerges == 0) ||
+		(opts.Crashes && sum.Repeats == 0)) {
+		t.Error("a state that must be reached was not")
 	}
 }
 
