@@ -1,9 +1,12 @@
 package vfs_test
 
 import (
+	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 
 	"dfs/blockstore"
 	"dfs/fs/coherence/coherencetest"
@@ -13,6 +16,7 @@ import (
 	"dfs/fs/vfs"
 	"dfs/fs/vfs/vfstest"
 	"dfs/fs/writeback"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
 
@@ -109,6 +113,46 @@ func TestMappedPageKeepsTheBytesOfOtherMounts(t *testing.T) {
 			restore()
 			f.closeAndExpect("a.......", ".b......")
 		},
+		"the lease is lost": func(_ *testing.T, f mappedPageFixture) {
+			f.storeAndSend(1, 'b')
+			f.B.LoseDelegations()
+			f.saveOnA(0, "a")
+			f.closeAndExpect("ab......", "")
+		},
+		"the page comes without a lease": func(_ *testing.T, f mappedPageFixture) {
+			f.Leaseless.Store(true)
+			f.B.LoseDelegations()
+			f.saveOnA(0, "a")
+			f.storeAndSend(1, 'b')
+			f.closeAndExpect("ab......", "")
+		},
+		"a flush has failed": func(_ *testing.T, f mappedPageFixture) {
+			f.storeAndSend(1, 'b')
+			f.failFlushOnB()
+			f.saveOnA(0, "a")
+			f.closeAndExpect("ab......", "")
+		},
+		"a late write call follows the page": func(t *testing.T, f mappedPageFixture) {
+			f.storeAndSend(1, 'b')
+			writeString(t, f.B, f.handleB, 0, "w")
+			f.B.LoseDelegations()
+			f.saveOnA(0, "a")
+			f.closeAndExpect("a.......", "wb......")
+		},
+		"a late write call precedes the page": func(t *testing.T, f mappedPageFixture) {
+			writeString(t, f.B, f.handleB, 0, "w")
+			f.page[0] = 'w'
+			f.storeAndSend(1, 'b')
+			f.B.LoseDelegations()
+			f.saveOnA(0, "a")
+			f.closeAndExpect("a.......", "wb......")
+		},
+		"both store the same value": func(t *testing.T, f mappedPageFixture) {
+			f.storeAndSend(1, 'x')
+			f.saveOnA(0, "ax")
+			must(t, f.B.Fsync(bg, f.handleB))
+			f.closeAndExpect("ax......", "")
+		},
 		"a snapshot hides the other write": func(_ *testing.T, f mappedPageFixture) {
 			f.MuteChanges.Store(true)
 			f.saveOnA(0, "a")
@@ -124,6 +168,59 @@ func TestMappedPageKeepsTheBytesOfOtherMounts(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) { scenario(t, newMappedPageFixture(t)) })
+	}
+}
+
+func TestCollidingStoreKeepsItsWordAndFailsOneFsync(t *testing.T) {
+	const otherText = "aaaaaaaaaa"
+	for name, collide := range map[string]func(*testing.T, mappedPageFixture){
+		"the page comes after the other write": func(_ *testing.T, f mappedPageFixture) {
+			f.saveOnA(0, otherText)
+			f.storeAndSend(1, 'b')
+		},
+		"the page is merged already": func(_ *testing.T, f mappedPageFixture) {
+			f.storeAndSend(1, 'b')
+			f.saveOnA(9, "a")
+			f.B.DroppingPages(f.ino)()
+			f.saveOnA(0, otherText)
+		},
+		"the page is late": func(_ *testing.T, f mappedPageFixture) {
+			f.storeAndSend(1, 'b')
+			f.B.LoseDelegations()
+			f.saveOnA(0, otherText)
+		},
+		"the handle has O_SYNC": func(t *testing.T, f mappedPageFixture) {
+			opened, err := f.B.Open(bg, f.ino, vfs.OpenMode{Read: true, Write: true, Sync: true})
+			must(t, err)
+			f.handleB = opened.Handle
+			f.saveOnA(0, otherText)
+			f.storeAndSend(1, 'b')
+		},
+		"the merge begins while the other write is prepared": func(t *testing.T, f mappedPageFixture) {
+			f.storeAndSend(1, 'b')
+			written := meta.WrittenRanges{Ino: f.ino, Ranges: []meta.ByteRange{{End: int64(len(otherText))}}}
+			index := f.MetaA.Machine().Applied() + 1
+			f.B.Preparing(meta.Change{Index: index, Writes: []meta.WrittenRanges{written}})
+			synctest.Wait()
+			f.saveOnA(0, otherText)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			clocktest.Run(t, func(t *testing.T) {
+				f := newMappedPageFixture(t)
+
+				collide(t, f)
+
+				const want = ".b......aa.."
+				f.fill()
+				if !strings.HasPrefix(string(f.page), want) {
+					t.Errorf("the mount reads %.12q, want %q", f.page, want)
+				}
+				requireKind(t, f.B.Fsync(bg, f.handleB), fault.Ended)
+				must(t, f.B.Fsync(bg, f.handleB))
+				f.closeAndExpect(want[:8], "")
+			})
+		})
 	}
 }
 
@@ -160,9 +257,13 @@ func newCrashingPageFixture(t *testing.T) *crashingPageFixture {
 }
 
 func (f *crashingPageFixture) startDaemon(l *ledger.Ledger) {
-	f.B = fstest.NewFS(f.MetaB.Machine(), f.MetaB, f.Blocks, coherencetest.SingleMount{Store: f.MetaB},
-		vfs.Options{Session: vfstest.SessionOfB, Describe: fstest.Describe, Ledger: l})
+	f.restoreDaemon(l)
 	must(f.t, f.B.Resume(bg))
+}
+
+func (f *crashingPageFixture) restoreDaemon(l *ledger.Ledger) {
+	f.B = fstest.NewFS(f.MetaB.Machine(), f.StoreOfB(), f.Blocks, coherencetest.SingleMount{Store: f.MetaB},
+		vfs.Options{Session: vfstest.SessionOfB, Describe: fstest.Describe, Ledger: l})
 }
 
 func (f *crashingPageFixture) crash() {
@@ -240,5 +341,62 @@ func TestOutdatedPageIsNotSpooledBeforeItsMerge(t *testing.T) {
 	f.closeAndExpect("ab......", "")
 	if vfs.HasLostWrites(ledger.Open(slices.Clone(f.memory))) {
 		t.Error("the committed page still counts as lost")
+	}
+}
+
+// The mount survives a crash unless another mount has written to the bytes that the next daemon repeats.
+func TestRepeatedWriteConflictsOnlyWithWritesToItsBytes(t *testing.T) {
+	for _, c := range []struct {
+		name                    string
+		beforeCrash, afterCrash string // written at offset 0; the spooled write is at offset 1
+		want                    string
+	}{
+		{"other bytes before the crash", "a", "", "ab......"},
+		{"other bytes after the crash", "", "a", "ab......"},
+		{"other bytes at both times", "a", "c", "cb......"},
+		{"the same bytes before the crash", "aa", "c", "ca......"},
+		{"the same bytes after the crash", "a", "cc", "cc......"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			f := newCrashingPageFixture(t)
+			f.saveOnA(7, ".")
+			writeString(t, f.B, f.handleB, 1, "b")
+			f.saveOnA(0, c.beforeCrash)
+
+			l := ledger.Open(slices.Clone(f.memory))
+			f.restoreDaemon(l)
+			f.saveOnA(0, c.afterCrash)
+			must(t, f.B.Resume(bg))
+
+			if got := string(readBytes(t, f.A, f.ino, 8)); got != c.want {
+				t.Errorf("the file has %q, want %q", got, c.want)
+			}
+			if want := strings.Contains(c.want, "b"); l.Valid() != want {
+				t.Errorf("the mount goes on: %v, want %v", l.Valid(), want)
+			}
+		})
+	}
+}
+
+// An append is proposed at the old end of the file, and the daemon sees another mount's append there before it dies.
+func TestRepeatedAppendSparesAnAppendThatTheLastDaemonHasSeen(t *testing.T) {
+	f := newCrashingPageFixture(t)
+	f.saveOnA(7, ".")
+	writeString(t, f.B, f.handleB, vfs.AtEnd, "b")
+	var memory []byte
+	f.BeforeOp = func(meta.Op) {
+		f.BeforeOp = nil
+		f.saveOnA(vfs.AtEnd, "a")
+		memory = slices.Clone(f.memory)
+		runtime.Goexit()
+	}
+	var dying sync.WaitGroup
+	dying.Go(func() { _ = f.B.Fsync(bg, f.handleB) })
+	dying.Wait()
+
+	f.startDaemon(ledger.Open(memory))
+
+	if got := string(readBytes(t, f.A, f.ino, len(f.page)+1)[len(f.page):]); got != "a" {
+		t.Errorf("the file has %q at its old end, want the other mount's byte", got)
 	}
 }
