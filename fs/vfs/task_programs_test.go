@@ -146,7 +146,8 @@ func TestCopyGoesToLostFoundIfOnlyTasksWroteIt(t *testing.T) {
 			tc.write(f)
 
 			f.B.LoseDelegations()
-			f.saveOnA(0, "a")
+			emptying := meta.SetAttr{Mask: meta.SetSize, Time: 1} // mapped pages would be merged with a write
+			must(t, errorOf(f.A.Setattr(bg, f.ino, emptying)))
 			f.B.FlushAll(bg)
 
 			for _, place := range []string{beside, lostFound} {

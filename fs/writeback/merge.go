@@ -77,7 +77,7 @@ func (f *File) Merge(m PageMerge, old, newest PageBytesAt) (collided bool) {
 	if m.baseChanges != f.mapped.baseChanges {
 		return false
 	}
-	mergeable := f.mapped.lastReleased <= m.Base
+	mergeable := f.mapped.lastReleased <= m.Base && !f.hasConflict()
 	for c := range f.uncommitted() {
 		mergeable = mergeable && c.isMergeable(m.Pages)
 	}

@@ -18,8 +18,8 @@ import (
 //   - The shared word always has a value that one program has stored. Only that word causes collisions.
 //   - Old bytes are gone once the write that replaces them is released. Only a page that was still on its way, or a
 //     mount without a lease, may miss them, and sometimes is in time even so.
-//   - There is no conflict copy, unless old bytes were missed like that, the answer to a commit was lost, or a crash has
-//     come between the other mount's write and the merge. A lost lease or a failed flush alone causes none.
+//   - There is no conflict copy, unless old bytes were missed like that, the answer to a commit was lost, or a crash
+//     came between the other mount's write and the merge. A lost lease or a failed flush alone causes none.
 //   - A conflict copy or the end of a mount may lose the unsynced spots of that mount, but never those of the other.
 
 const (
@@ -408,7 +408,8 @@ func (m *mount) crashWithPages() {
 		for _, w := range c.Writes {
 			if m.isForeign(c.Session) {
 				missed.Add(w)
-				k.mayDivert = k.mayDivert || slices.ContainsFunc(spool, func(s spooledWrite) bool { return s.overlaps(w) })
+				isOverwritten := func(s spooledWrite) bool { return s.overlaps(w) }
+				k.mayDivert = k.mayDivert || slices.ContainsFunc(spool, isOverwritten)
 			}
 		}
 	}

@@ -149,7 +149,7 @@ type sim struct {
 	model       fileModel
 	cells       []cellVersions           // see Options.Shared
 	rivalWrites []*rivalWrite            // see Options.Rivals
-	slots       []uint32                 // with Options.Rivals: the number of the write that each slot must have; 0: zeros
+	slots       []uint32                 // with Options.Rivals: the number of each slot's write; 0: zeros
 	starved     []*extent.Extent         // the first extent of each commit that may pass over newer writes
 	wordValues  map[[wordBytes]byte]bool // with Options.Mapped: all values that programs have stored in the shared word
 	changes     []meta.Change            // with Options.Shared: the changes of the log since the set-up
