@@ -7,8 +7,6 @@ import (
 	"sync"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"dfs/integration/harness"
 )
 
@@ -57,11 +55,7 @@ class Counter:
 
 // needPageWriteBack skips the test if an unlock may miss mapped pages on this kernel.
 func needPageWriteBack(t *testing.T) {
-	var name unix.Utsname
-	must(t, unix.Uname(&name))
-	var major, minor int
-	fmt.Sscanf(unix.ByteSliceToString(name.Release[:]), "%d.%d", &major, &minor)
-	if major < 6 || (major == 6 && minor < 16) {
+	if !harness.UnlockFlushesMappedPages(t) {
 		t.Skip("before Linux 6.16, a notify does not wait for pages that are being written")
 	}
 }

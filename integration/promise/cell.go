@@ -163,8 +163,7 @@ const (
 	LateLostLink Event = "late-lost-link" // LostLink, but only after LateDelay
 )
 
-// LateDelay is longer than the second for which dfs may postpone a flush, and shorter than the five seconds after which
-// it flushes every file.
+// LateDelay is well over the second that write-back caching and postponed unlocks put at risk.
 const LateDelay = 3 * time.Second
 
 // The values of the columns. Those of Call are the keys of programs.
@@ -221,7 +220,7 @@ var redundantCells = []row{
 		events:    []Event{LostLink, PowerCut, LateLostLink},
 	},
 
-	// The late event shows that a flush which may be postponed for a second does happen.
+	// The late event matters only for calls whose last second is at risk.
 	{events: []Event{LateLostLink}, observers: []Observer{Snapshot}},
 	{events: []Event{LateLostLink}, writes: append([]Write{LargeOld}, mappedWrites...)},
 	{
