@@ -62,7 +62,11 @@ func (f *ClusterFlusher) Hold(ctx context.Context, fn func() error) (missed []st
 
 	// A hold slows down all mounts and ends by itself, so most of the data is flushed before it. A peer that fails here
 	// is asked again under the hold.
-	earlyCtx, cancel := context.WithTimeout(ctx, f.Net.ScaleTimeout(earlyFlushTimeout))
+	earlyLimit := f.Net.ScaleTimeout(earlyFlushTimeout)
+	if deadline, ok := ctx.Deadline(); ok { // a slow mount must be missed, and not fail the snapshot of a schedule
+		earlyLimit = min(earlyLimit, time.Until(deadline)/3)
+	}
+	earlyCtx, cancel := context.WithTimeout(ctx, earlyLimit)
 	f.sendToAll(earlyCtx, slices.DeleteFunc(slices.Clone(peers), f.Net.IsSilent), &message.FlushRequest{})
 	cancel()
 
