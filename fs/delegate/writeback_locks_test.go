@@ -1,6 +1,7 @@
 package delegate_test
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -90,5 +91,31 @@ func TestCloseWaitsAfterTruncationThroughTheLog(t *testing.T) {
 		must(t, errors.Join(err, <-moved))
 
 		w.expectLogged("the close", w.append("tree/late/1", oldText))
+	})
+}
+
+func TestUnlockWithoutALeaseDoesNotWaitForQueuedOps(t *testing.T) {
+	runWithWriteBack(t, func(t *testing.T, w *writeBackFixture) {
+		w.acquire("tree")
+		w.warmUp()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		fs := w.mount.fs
+		ino := inoOf(t, w.tree, "tree/2")
+		opened, err := fs.Open(ctx, ino, vfs.OpenMode{Read: true, Write: true})
+		must(t, err)
+		defer fs.Release(opened.Handle)
+		l := lock.Lock{Owner: lock.Owner{ID: 1}, Write: true, End: lock.EndOfAll}
+		must(t, fs.Locks().Lock(ctx, opened.Handle, l, false, nil))
+
+		w.mount.setIsolated(true)
+		defer w.mount.setIsolated(false)
+		must(t, fs.Setxattr(ctx, fstest.CurrentUser, ino, meta.SetXattr{Name: "user.state", Value: []byte("new")}))
+		time.Sleep(10 * time.Second)
+		if !w.mount.manager.HasQueuedOps(ino) {
+			t.Fatal("the change is not queued")
+		}
+
+		must(t, fs.Locks().Unlock(ctx, opened.Handle, l))
 	})
 }

@@ -32,7 +32,12 @@ func (b lockBuffers) Flush(ctx context.Context, ino meta.Ino) error {
 	return b.withPinnedNode(ino, func(n *node) error { return b.fs.flushNode(ctx, n, flushOptions{}) })
 }
 
+// Publish does not wait for the queued ops of a clean file, because an unlock must work without a lease. Another mount
+// recalls such a file, and FlushSection logs the changes under an exclusive lock.
 func (b lockBuffers) Publish(ctx context.Context, ino meta.Ino) error {
+	if !b.fs.bufferOf(ino).isDirty {
+		return nil
+	}
 	return b.fs.barrier(ctx, flushScope{files: []meta.Ino{ino}, withStuck: true}, visible)
 }
 
