@@ -211,3 +211,26 @@ func TestRefusedChangeIsBlamedOnItsWritersOnly(t *testing.T) {
 		})
 	}
 }
+
+func TestRefusedChangeIsNotBlamedOnAnEarlierWriter(t *testing.T) {
+	var blamed []uint32
+	d := fstest.NewDrive(t, vfs.Options{
+		Describe: fstest.Describe,
+		LateLoss: func(tasks []uint32) { blamed = append(blamed, tasks...) },
+	})
+	t.Cleanup(d.FS.Programs().AddSidecar(fstest.Sidecar))
+	f := &orderFixture{Drive: d, t: t}
+	f.createClosed(fstest.Task, meta.Root, "log", resultSize)
+	entry, err := d.FS.Lookup(bg, meta.Root, "log", nil)
+	must(t, err)
+	person := fstest.ContextOfThread(fstest.Person)
+	opened, err := d.FS.Open(person, entry.Inode.Ino, vfs.OpenMode{Write: true, PID: fstest.Person})
+	must(t, err)
+	must(t, errorOf(d.FS.Write(person, opened.Handle, 0, []byte("late"), false)))
+
+	d.FS.NoteLateLoss(entry.Inode.Ino)
+
+	if len(blamed) > 0 {
+		t.Errorf("the loss is blamed on %v, whose changes are in the log", blamed)
+	}
+}

@@ -260,8 +260,12 @@ func (f *FS) writerOf(ctx context.Context, h *openHandle) *program.Program {
 // the record also finds the change.
 func (f *FS) noteWrite(h *openHandle, p *program.Program, kind changeKind) {
 	n := h.node
-	if !n.file.Unflushed() && !f.hasQueuedOps(n.ino) {
+	mark := f.writers.mark()
+	if !n.file.Unflushed() && !f.hasQueuedOps(n.ino) { // the log has the earlier changes, so it cannot refuse them
 		f.writers.update(n.ino, func(record *writerRecord) { record.authors = 0 })
+		if _, unreleased := n.file.Unreleased(); unreleased == 0 {
+			f.writers.settleAll(n.ino, mark)
+		}
 	}
 
 	authors := p.Kind | h.writerKind()
