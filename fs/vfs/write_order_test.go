@@ -50,15 +50,26 @@ type orderFixture struct {
 	other  *vfs.FS
 	log    meta.Ino
 	handle vfs.Handle
+
+	isCutOff atomic.Bool // the first mount
 }
 
 func newOrderFixture(t *testing.T) *orderFixture {
-	d := fstest.NewDrive(t, vfs.Options{Describe: func(thread uint32) procstat.Process { return orderThreads[thread] }})
-	f := &orderFixture{Drive: d, t: t, other: d.Join(vfs.Options{})}
+	f := &orderFixture{t: t}
+	f.Drive = fstest.NewDrive(t, vfs.Options{
+		Describe: func(thread uint32) procstat.Process { return orderThreads[thread] },
+		CutOff: func() error {
+			if f.isCutOff.Load() {
+				return fault.CutOff
+			}
+			return nil
+		},
+	})
+	f.other = f.Join(vfs.Options{})
 
 	log, created := createFile(t, f.other, "log")
 	must(t, f.other.Flush(bg, created))
-	opened, err := d.FS.Open(bg, log, readWrite)
+	opened, err := f.FS.Open(bg, log, readWrite)
 	must(t, err)
 	f.log, f.handle = log, opened.Handle
 	return f
@@ -500,5 +511,21 @@ func TestRenameWaitsForItsOwnFileDuringAWrite(t *testing.T) {
 		if !hasReturned() {
 			t.Error("the rename still waits")
 		}
+	})
+}
+
+func TestRecallWhileCutOffKeepsThePostponedFlush(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		f := newOrderFixture(t)
+		work := f.mkdir(job, meta.Root, "work")
+		f.write(job, "result")
+		f.mkdir(job, work, "done")
+
+		f.isCutOff.Store(true)
+		f.FS.FlushBeforeRecall(work)
+		f.isCutOff.Store(false)
+		f.look(work, "done")
+
+		f.wantSeen("result")
 	})
 }
