@@ -514,6 +514,53 @@ func TestRenameWaitsForItsOwnFileDuringAWrite(t *testing.T) {
 	})
 }
 
+func TestUnlockLogsEachKindOfEarlyChange(t *testing.T) {
+	exclusive := lock.Lock{Owner: lock.Owner{ID: 1}, PID: shell, Whole: true, Write: true, End: lock.EndOfAll}
+	ctx := fstest.ContextOfThread(job)
+	for name, change := range map[string]func(f *orderFixture, dir, file meta.Ino) error{
+		"unlink": func(f *orderFixture, dir, _ meta.Ino) error { return f.FS.Unlink(ctx, dir, "file") },
+		"rmdir":  func(f *orderFixture, dir, _ meta.Ino) error { return f.FS.Rmdir(ctx, dir, "dir") },
+		"rename": func(f *orderFixture, dir, _ meta.Ino) error { return f.FS.Rename(ctx, dir, "file", dir, "new", 0) },
+		"rename of a directory": func(f *orderFixture, dir, _ meta.Ino) error {
+			return f.FS.Rename(ctx, dir, "dir", dir, "new", 0)
+		},
+		"link": func(f *orderFixture, dir, file meta.Ino) error {
+			return errorOf(f.FS.Link(ctx, file, dir, "new", nil))
+		},
+		"symlink": func(f *orderFixture, dir, _ meta.Ino) error {
+			return errorOf(f.FS.Symlink(ctx, vfs.Caller{}, dir, "new", "file", nil))
+		},
+		"chmod": func(f *orderFixture, _, file meta.Ino) error {
+			return errorOf(f.FS.Setattr(ctx, file, meta.SetAttr{Mask: meta.SetMode, Mode: 0o755}))
+		},
+		"truncate": func(f *orderFixture, _, file meta.Ino) error {
+			return errorOf(f.FS.Setattr(ctx, file, meta.SetAttr{Mask: meta.SetSize, Size: 1}))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			clocktest.Run(t, func(t *testing.T) {
+				f := newOrderFixture(t)
+				work := f.mkdir(job, meta.Root, "work")
+				f.mkdir(job, work, "dir")
+				f.createClosed(job, work, "file", resultSize)
+				must(t, f.FS.LogClosed(bg))
+				file, err := f.FS.Lookup(bg, work, "file", nil)
+				must(t, err)
+				must(t, f.FS.Locks().Lock(bg, f.handle, exclusive, false, nil))
+				must(t, change(f, work, file.Inode.Ino))
+
+				must(t, f.FS.Locks().Unlock(bg, f.handle, exclusive))
+
+				afterUnlock := f.Meta.Index()
+				must(t, f.FS.LogClosed(bg))
+				if got := f.Meta.Index() - afterUnlock; got != 0 {
+					t.Errorf("%d entries have reached the log after the unlock, want 0", got)
+				}
+			})
+		})
+	}
+}
+
 func TestRecallWhileCutOffKeepsThePostponedFlush(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		f := newOrderFixture(t)
