@@ -96,6 +96,7 @@ func (f *FS) FlushBeforeRecall(dir meta.Ino) {
 	}
 	files := f.writers.selectUnpublished(func(_ meta.Ino, record *writerRecord) bool { return record.dirs[dir] != 0 })
 	_ = f.tryBarrier(f.backgroundCtx, flushScope{files: files, skipBusy: true}, visible) // a stop flushes all files
+
 	if f.opts.CutOff() == nil { // otherwise the delegation cannot end now, and the next recall must try again
 		f.writers.forgetDir(dir)
 	}
