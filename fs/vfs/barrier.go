@@ -73,7 +73,7 @@ func (f *FS) hasQueuedOps(ino meta.Ino) bool {
 // barrier tries once to bring the changes in scope to target, and returns the first error. When ctx ends, the flushes
 // continue in the background.
 func (f *FS) barrier(ctx context.Context, scope flushScope, target flushTarget) error {
-	files := f.filesShortOf(scope, target)
+	files := f.planFlushes(scope, target)
 	if len(files) == 0 && !scope.allOps {
 		return nil
 	}
@@ -107,8 +107,8 @@ func (f *FS) tryBarrier(ctx context.Context, scope flushScope, target flushTarge
 	return nil
 }
 
-// filesShortOf returns the files in scope that have not reached target, and settles the others.
-func (f *FS) filesShortOf(scope flushScope, target flushTarget) (files []meta.Ino) {
+// planFlushes returns the files in scope that need a flush to reach target. It settles or postpones the others.
+func (f *FS) planFlushes(scope flushScope, target flushTarget) (files []meta.Ino) {
 	for _, ino := range scope.files {
 		mark := f.writers.mark()
 		switch buffer := f.bufferOf(ino); {
@@ -117,7 +117,7 @@ func (f *FS) filesShortOf(scope flushScope, target flushTarget) (files []meta.In
 		case buffer.isStuck && !scope.withStuck:
 			f.writers.settleNames(ino, mark)
 		case buffer.isBusy && scope.skipBusy:
-		case target == visible && !buffer.isFailing && f.leaveToRecall(ino): // a recall does not wait for a full drive
+		case target == visible && !buffer.isFailing && f.tryPostpone(ino): // a recall does not wait for a full drive
 			f.writers.settleNames(ino, mark)
 		default:
 			files = append(files, ino)
@@ -126,8 +126,9 @@ func (f *FS) filesShortOf(scope flushScope, target flushTarget) (files []meta.In
 	return files
 }
 
-// leaveToRecall reports whether a file is visible without a flush. If so, the next snapshot flushes it.
-func (f *FS) leaveToRecall(ino meta.Ino) bool {
+// tryPostpone leaves the flush of a file with write-back caching to its recall or the next snapshot. It returns false
+// if the file must be flushed now.
+func (f *FS) tryPostpone(ino meta.Ino) bool {
 	if f.delegations == nil || !f.delegations.HasWriteBack(ino) {
 		return false
 	}

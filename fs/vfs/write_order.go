@@ -29,7 +29,7 @@ func (f *FS) flushBeforeNameChange(ctx context.Context, change nameChange) error
 	}
 
 	scope := flushScope{files: f.filesOfCaller(ctx, change.removed), skipBusy: true}
-	scope.files = f.filesShortOf(scope, visible)
+	scope.files = f.planFlushes(scope, visible)
 	if len(scope.files) == 0 {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 
 	"dfs/fs/lock"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // A program may lock one file to protect others. So before another mount can get the range of an exclusive lock, this
@@ -127,7 +128,7 @@ func (m *Manager) flushReserved(ctx context.Context, ino meta.Ino, reservation *
 		}
 		return err
 	case <-ctx.Done():
-		return awaitSignal(ctx, nil)
+		return fault.WrapKind("wait for a flush", fault.KindOfContext(ctx), ctx.Err())
 	}
 }
 

@@ -161,7 +161,8 @@ func (m *Manager) findLocker(h *dirHandle, writer uint32) uint32 {
 	}
 
 	if !h.wasLocked || len(suspects) == 0 {
-		h.checkedFor = append(h.checkedFor[max(len(h.checkedFor)+1-holdersMax, 0):], writer)
+		const checkedMax = 64 // older writers are checked again
+		h.checkedFor = append(h.checkedFor[max(len(h.checkedFor)+1-checkedMax, 0):], writer)
 	}
 	return 0
 }
