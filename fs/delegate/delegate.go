@@ -515,6 +515,13 @@ func (m *Manager) HasWriteBack(ino meta.Ino) bool {
 	return m.isDelegatedLocked(ino) && m.checkRule(ino).hasWriteBack && m.hasLease()
 }
 
+// HasWriteBackByRule implements vfs.Delegations.
+func (m *Manager) HasWriteBackByRule(ino meta.Ino) bool {
+	m.lock()
+	defer m.mu.Unlock()
+	return m.isDelegatedLocked(ino) && m.checkRule(ino).byRule
+}
+
 // InOldDir reports whether ino is delegated and belongs to a directory that existed before this mount took it. A close
 // must commit such a file, but does not end the delegation.
 func (m *Manager) InOldDir(ino meta.Ino) bool {

@@ -121,6 +121,10 @@ func (v lockStateView) HasWriteBack(ino meta.Ino) bool {
 	return v.fs.delegations != nil && v.fs.delegations.HasWriteBack(ino)
 }
 
+func (v lockStateView) HasWriteBackByRule(ino meta.Ino) bool {
+	return v.fs.delegations != nil && v.fs.delegations.HasWriteBackByRule(ino)
+}
+
 func (v lockStateView) NewRecall(ino meta.Ino, limit time.Duration) func(context.Context, uint64) error {
 	r := delegationRecaller{timeout: limit}
 	return func(ctx context.Context, session uint64) error {

@@ -19,6 +19,7 @@ func (noDelegations) Delegated(meta.Ino) bool                          { return 
 func (noDelegations) HasWriteBack(meta.Ino) bool                       { return false }
 func (noDelegations) InOldDir(meta.Ino) bool                           { return false }
 func (noDelegations) InWriteBackTree(meta.Ino) bool                    { return false }
+func (noDelegations) HasWriteBackByRule(meta.Ino) bool                 { return false }
 func (noDelegations) IsCreationQueued(meta.Ino) bool                   { return false }
 func (noDelegations) SlotPrecedesNames(meta.Ino) bool                  { return false }
 func (noDelegations) BeginFsync() func()                               { return func() {} }

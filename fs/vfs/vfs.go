@@ -177,6 +177,8 @@ type Delegations interface {
 	// HasWriteBack reports whether ino is delegated as part of a directory that this mount has created, or of a tree
 	// with commit=writeback. A close need not commit such a file, because another mount recalls it before it looks.
 	HasWriteBack(ino meta.Ino) bool
+	// HasWriteBackByRule reports whether only commit=writeback gives ino write-back caching, and not a new directory.
+	HasWriteBackByRule(ino meta.Ino) bool
 	// InOldDir reports whether ino is delegated as part of a directory that already existed when this mount got its
 	// delegation. A close must commit such a file, but does not end the delegation.
 	InOldDir(ino meta.Ino) bool

@@ -41,6 +41,14 @@ var table = []row{
 	// Locks: an unlock waits for the files that were written under the lock, even with write-back caching.
 	{calls: []Call{UnlockOther, CloseAndUnlockOther, UnlockAgain}, outcome: Sees},
 
+	// Locks: a lock in an existing directory of a write-back tree postpones only mapped pages.
+	{
+		calls:   []Call{Unlock, Downgrade, UnlockNeighbour},
+		writes:  []Write{SmallNew, SmallOld, LargeNew, LargeOld},
+		dirs:    []Directory{WriteBackTree},
+		outcome: Sees,
+	},
+
 	// Write-back for a whole tree: a task succeeds only once the other peers have its files.
 	{calls: []Call{TaskSuccess}, dirs: []Directory{WriteBackTree}, outcome: Sees},
 

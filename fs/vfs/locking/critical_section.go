@@ -85,8 +85,9 @@ func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, owner ownerKey
 	section.addHolder(m.mount.Process(ctx, section.Holders[0]))
 	// Under a reservation no other mount can get the lock, so the flush can wait until the reservation ends.
 	postponed := false
+	mayPostpone := !m.coordinatesTree(ino)
 	m.reservations.updateIfGranting(reservationKey{ino, owner.whole}, func(reservation *fileReservation) {
-		if postponed = reservation.postponesFlushes(); postponed {
+		if postponed = mayPostpone && reservation.postponesFlushes(); postponed {
 			reservation.unflushedSection.include(section)
 		}
 	})
@@ -94,6 +95,13 @@ func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, owner ownerKey
 		return nil
 	}
 	return m.buffers.FlushSection(ctx, ino, section)
+}
+
+// coordinatesTree reports whether other machines may rely on the locks of ino to take turns in a write-back tree. If
+// its flush were postponed, a disconnection after the unlock would leave the next holder a mix of old and new files. No
+// other machine knows a new directory, or can use the map of an open database.
+func (m *Manager) coordinatesTree(ino meta.Ino) bool {
+	return m.mount.HasWriteBackByRule(ino) && !m.isDatabaseMap(ino)
 }
 
 // flushReserved starts the flushes that a reservation has postponed, and waits for them. Call it before each try of a

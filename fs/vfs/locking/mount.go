@@ -130,6 +130,8 @@ type SessionInfo interface {
 	Delegated(ino meta.Ino) bool
 	// HasWriteBack reports whether ino is delegated, and has write-back caching.
 	HasWriteBack(ino meta.Ino) bool
+	// HasWriteBackByRule reports whether that is so only because of commit=writeback, and not in a new directory.
+	HasWriteBackByRule(ino meta.Ino) bool
 	// NewRecall returns a function that asks a session to give up ino. After a success, look at the state, and call it
 	// again if necessary. It fails when the holder has made no progress for the time limit.
 	NewRecall(ino meta.Ino, limit time.Duration) func(ctx context.Context, session uint64) error

@@ -31,6 +31,7 @@ func (d *fakeDelegations) Delegated(ino meta.Ino) bool {
 }
 
 func (d *fakeDelegations) HasWriteBack(ino meta.Ino) bool                   { return d.Delegated(ino) }
+func (d *fakeDelegations) HasWriteBackByRule(meta.Ino) bool                 { return false }
 func (d *fakeDelegations) InOldDir(meta.Ino) bool                           { return false }
 func (d *fakeDelegations) InWriteBackTree(meta.Ino) bool                    { return false }
 func (d *fakeDelegations) IsCreationQueued(meta.Ino) bool                   { return false }
