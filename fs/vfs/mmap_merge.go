@@ -222,7 +222,7 @@ func (f *FS) mergePages(ctx context.Context, n *node, index uint64) error {
 		f.unlockNode(n)
 
 		if collided {
-			f.reportDropped(n.ino, "two machines changed the same bytes through mmap, and the later value has won")
+			f.reportDropped(n.ino, "this machine has overwritten bytes that another had also changed through mmap")
 		} else if err != nil {
 			f.opts.Log.Warn("cannot merge mapped pages with the writes of another machine", "ino", n.ino, "err", err)
 		}
