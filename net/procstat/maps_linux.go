@@ -40,11 +40,9 @@ func MayMapForWriting(pid uint32, ino uint64) bool {
 	}
 }
 
-func mapsPath(pid uint32) string { return "/proc/" + strconv.FormatUint(uint64(pid), 10) + "/maps" }
-
 // searchMaps looks for a file in the text of proc_pid_maps(5). It returns true if that is unreadable or empty.
 func searchMaps(pid uint32, ino uint64, onlySharedWritable bool) bool {
-	text, err := os.ReadFile(mapsPath(pid))
+	text, err := os.ReadFile(Path(pid, "maps"))
 	for line := range strings.Lines(string(text)) {
 		_, rest, _ := strings.Cut(line, " ")
 		permissions, rest, _ := strings.Cut(rest, " ")
@@ -81,7 +79,7 @@ const (
 // queryWritableMaps is searchMaps for shared, writable mappings, but lets the kernel skip all others. That is much
 // faster, and needs Linux 6.11.
 func queryWritableMaps(pid uint32, ino uint64) (mayMap, supported bool) {
-	fd, err := unix.Open(mapsPath(pid), unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	fd, err := unix.Open(Path(pid, "maps"), unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return true, true
 	}
