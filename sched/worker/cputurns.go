@@ -24,12 +24,14 @@ func (c *cpuSlotScheduler) run(ctx context.Context) {
 	for c.awaitFreeSlots(ctx, 1, nil) {
 		c.mu.Lock()
 		changed := c.changed.C()
+		slotsChanged := c.slotsChanged.C()
 		id, slice, ok := c.queue.Pop()
 		state := c.byJobID[id]
 		c.mu.Unlock()
 		if !ok {
 			select {
 			case <-changed:
+			case <-slotsChanged: // an attempt whose turn has ended is back in the queue
 			case <-ctx.Done():
 			}
 			continue
