@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/user"
 	"slices"
 	"strings"
 	"testing"
@@ -58,6 +59,19 @@ func TestDuAndWatchSeeChangesOfAnotherPeer(t *testing.T) {
 	}
 	if out, _ := p.Ctl("du", p.Path("top")); !strings.HasPrefix(out, p.Path("top")+": ") {
 		t.Errorf("du printed %q, want the path in the mount", out)
+	}
+
+	me, err := user.Current()
+	must(t, err)
+	var owners admin.OwnerSizes
+	if code := p.CtlJSON(&owners, "du", p.Path("top"), "--by-owner"); code != 0 || len(owners.Owners) != 1 ||
+		owners.Owners[0].Size != sizes.Size || fmt.Sprint(owners.Owners[0].UID) != me.Uid {
+		t.Errorf("du --by-owner: exit code %d, %+v", code, owners)
+	}
+	table, _ := p.Ctl("du", p.Path("top"), "--by-owner")
+	wantEnd := "OWNER 5.1 kB 5.0 kB 1 2 " + me.Username
+	if !strings.HasSuffix(strings.Join(strings.Fields(table), " "), wantEnd) {
+		t.Errorf("du --by-owner printed %q, want %q at its end", table, wantEnd)
 	}
 
 	must(t, os.Rename(writer.Path("top", "new"), writer.Path("top", "old")))

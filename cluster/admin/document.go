@@ -23,6 +23,8 @@ func fillServerFields[D any](doc *D) {
 		for i, e := range d.Entries {
 			d.Entries[i].Name = nonUTF8(e.Path)
 		}
+	case *OwnerSizes:
+		d.Name = nonUTF8(d.Path)
 	case *TrashList:
 		for i, e := range d.Entries {
 			d.Entries[i].Name = nonUTF8(e.Path)

@@ -7,7 +7,7 @@ import (
 	"dfs/net/fault"
 )
 
-// SizesMax is the largest number of entries in Sizes.
+// SizesMax is the largest number of entries in Sizes, and of owners in OwnerSizes.
 const SizesMax = 10_000
 
 // Size is the sum of a file, or of a directory with everything in it. A file with several names counts once.
@@ -35,6 +35,25 @@ type SizedEntry struct {
 	Path string `json:"path"`
 	Name []byte `json:"path_bytes,omitempty"`
 	Type string `json:"type"`
+	Size
+}
+
+// OwnerSizes is the answer of dfsctl du --by-owner.
+type OwnerSizes struct {
+	Schema int    `json:"schema"`
+	Path   string `json:"path"`
+	Name   []byte `json:"path_bytes,omitempty"` // Path, if it is not UTF-8
+	Size
+	Owners []OwnerSize `json:"owners"` // the largest first
+	More   int         `json:"more"`   // number of smaller owners that are left out
+	Note   string      `json:"note,omitempty"`
+}
+
+// OwnerSize is the sum of the files and directories that one user owns in a tree.
+type OwnerSize struct {
+	UID      uint32 `json:"uid"`            // on this machine
+	DriveUID uint32 `json:"drive_uid"`      // as stored on the drive
+	User     string `json:"user,omitempty"` // the name, if it is known
 	Size
 }
 
@@ -77,6 +96,8 @@ type FileEvent struct {
 type TreeHandler interface {
 	// Sizes adds up path, and returns its top largest entries. It returns fault.NotExist or fault.Permission.
 	Sizes(ctx context.Context, path string, top int) (Sizes, error)
+	// SizesByOwner adds up the same files as Sizes, and returns their top largest owners.
+	SizesByOwner(ctx context.Context, path string, top int) (OwnerSizes, error)
 	// Watch returns the next events below a path.
 	Watch(ctx context.Context, ask WatchAsk) (FileEvents, error)
 }
@@ -91,6 +112,18 @@ var sizesVerb = registerVerb(verbSpec[TreeHandler, Sizes]{
 
 func (c *Client) Sizes(ctx context.Context, path string, top int) (Sizes, error) {
 	return sizesVerb.call(ctx, c, verbArgs{Path: Path(path), Top: top})
+}
+
+var sizesByOwnerVerb = registerVerb(verbSpec[TreeHandler, OwnerSizes]{
+	name:   "du-by-owner",
+	access: checkedByNode,
+	answer: func(h TreeHandler, r verbCall) (OwnerSizes, error) {
+		return h.SizesByOwner(r.ctx, r.path(), min(max(r.Top, 0), SizesMax))
+	},
+})
+
+func (c *Client) SizesByOwner(ctx context.Context, path string, top int) (OwnerSizes, error) {
+	return sizesByOwnerVerb.call(ctx, c, verbArgs{Path: Path(path), Top: top})
 }
 
 var watchVerb = registerVerb(verbSpec[TreeHandler, FileEvents]{

@@ -141,6 +141,56 @@ func TestSizesCountOnlyFilesVisibleToUser(t *testing.T) {
 	}
 }
 
+func TestOwnerSizesCountOnlyFilesVisibleToUser(t *testing.T) {
+	const ann, bob, carl = 1000, 1001, 1002
+	tree := newTreeBuilder(t, mem.New())
+	give := func(ino meta.Ino, uid uint32) meta.Ino {
+		return tree.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetUID, UID: uid})
+	}
+	top := tree.createDir(meta.Root, "top", 0o755, 0)
+	private := give(tree.createDir(top, "private", 0o700, 0), bob)
+	tree.mustApply(meta.Link{Ino: give(tree.createFile(top, "a", 100), ann), Dir: top, Name: "again"})
+	give(tree.createFile(top, "b", 10), bob)
+	give(tree.createFile(private, "b", 20), bob)
+	give(tree.createFile(private, "c", 5), carl)
+	view := meta.NewView(tree.Machine().At(0))
+	defer view.Close()
+
+	row := func(uid uint32, bytes, files, dirs, unlisted int64) admin.OwnerSize {
+		size := admin.Size{Bytes: bytes, Used: 512 * files, Files: files, Directories: dirs, Unlisted: unlisted}
+		return admin.OwnerSize{DriveUID: uid, Size: size}
+	}
+	asAnn := access.NewUser(admin.CallerCredentials{UID: ann}, cluster.Admin)
+	squashed := access.NewUser(admin.CallerCredentials{}, cluster.User)
+	all := []admin.OwnerSize{row(bob, 30, 2, 1, 0), row(ann, 100, 1, 0, 0), row(carl, 5, 1, 0, 0), row(0, 0, 0, 1, 0)}
+	public := []admin.OwnerSize{row(ann, 100, 1, 0, 0), row(bob, 10, 1, 1, 1), row(0, 0, 0, 1, 0)}
+
+	for name, c := range map[string]struct {
+		user      access.User
+		path      string
+		top, more int
+		want      []admin.OwnerSize
+	}{
+		"root":          {path: "/top", top: 9, want: all},
+		"ordinary user": {user: asAnn, path: "/top", top: 9, want: public},
+		"squashed root": {user: squashed, path: "/top", top: 9, want: public},
+		"largest owner": {path: "/top", top: 1, more: 3, want: all[:1]},
+		"single file":   {path: "/top/a", top: 9, want: public[:1]},
+	} {
+		got, err := ownerSizesOf(t.Context(), view, c.user, c.path, c.top)
+		if err != nil || !slices.Equal(got.Owners, c.want) || got.More != c.more {
+			t.Errorf("%s: got %+v (%v), want %+v and %d more", name, got, err, c.want, c.more)
+		}
+		if du, err := sizesOf(t.Context(), view, c.user, c.path, 0); err != nil || got.Size != du.Size {
+			t.Errorf("%s: the total is %+v, and that of du %+v (%v)", name, got.Size, du.Size, err)
+		}
+	}
+
+	if _, err := ownerSizesOf(t.Context(), view, asAnn, "/top/private", 9); !errors.Is(err, fault.Permission) {
+		t.Errorf("another user's private directory: got %v, want Permission", err)
+	}
+}
+
 // BenchmarkSizes adds up a million small files in 20,000 directories, in an encrypted state on the disk.
 func BenchmarkSizes(b *testing.B) {
 	s, err := badger.Open(b.TempDir(), badger.Options{Key: &[32]byte{1}, Encrypt: func() bool { return true }})

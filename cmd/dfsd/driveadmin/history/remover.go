@@ -39,40 +39,41 @@ func (d removerDescriber) describe(r *meta.Remover) *admin.Remover {
 	if uid, known := r.User.UID(); known {
 		doc.DriveUID = &uid
 		doc.UID = new(d.service.IDs.Users.Here(uid))
-		doc.User = d.service.userName(uid)
+		doc.User = UserName(d.service.UIDRegistry(), d.service.IDs, uid)
 	}
 	d.known[*r] = doc
 	return doc
 }
 
 // registeredUsers returns the users of the drive's register that match.
-func (svc *RestoreService) registeredUsers(match func(people.UnixIDOwnerRecord) bool) people.UnixIDRegistry {
-	return slices.DeleteFunc(slices.Clone(svc.UIDRegistry()), func(r people.UnixIDOwnerRecord) bool {
+func registeredUsers(register people.UnixIDRegistry, match func(people.UnixIDOwnerRecord) bool) people.UnixIDRegistry {
+	return slices.DeleteFunc(slices.Clone(register), func(r people.UnixIDOwnerRecord) bool {
 		return r.Kind != people.User || !match(r)
 	})
 }
 
-// userName returns the name for a number of the drive, or "". The register comes first: it also knows those who have
+// UserName returns the name for a number of the drive, or "". The register comes first: it also knows those who have
 // left, and an account of this machine may have the number by accident. A disputed number gets no name.
-func (svc *RestoreService) userName(uid uint32) string {
-	switch found := svc.registeredUsers(func(r people.UnixIDOwnerRecord) bool { return r.Number == uid }); {
+func UserName(register people.UnixIDRegistry, ids people.IDs, uid uint32) string {
+	switch found := registeredUsers(register, func(r people.UnixIDOwnerRecord) bool { return r.Number == uid }); {
 	case len(found) == 1:
 		return found[0].Name
 	case len(found) > 1:
 		return ""
 	}
 
-	account, err := nss.LookupID(strconv.FormatUint(uint64(svc.IDs.Users.Here(uid)), 10))
+	account, err := nss.LookupID(strconv.FormatUint(uint64(ids.Users.Here(uid)), 10))
 	if err != nil {
 		return ""
 	}
 	return account.Username
 }
 
-// parseActor reads a number of this machine, or a name. It is the inverse of userName.
+// parseActor reads a number of this machine, or a name. It is the inverse of UserName.
 func (svc *RestoreService) parseActor(text string) (meta.Actor, error) {
 	text = strings.TrimSpace(text)
-	found := svc.registeredUsers(func(r people.UnixIDOwnerRecord) bool { return r.Name == text && text != "" })
+	hasName := func(r people.UnixIDOwnerRecord) bool { return r.Name == text && text != "" }
+	found := registeredUsers(svc.UIDRegistry(), hasName)
 	if len(found) == 1 {
 		return meta.ActorOf(found[0].Number), nil
 	}
