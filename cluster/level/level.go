@@ -238,6 +238,7 @@ const (
 	Cooperation uint32 = 27
 
 	// Level28 is the level of the next release.
+	//   - The state records the events about full quotas: state.SetQuotaAlarm.
 	Level28 uint32 = 28
 
 	Floor  = Cooperation // the level of the last release, and the lowest at which this program serves

@@ -90,6 +90,8 @@ func (a *clusterOpApplier) apply(f ClusterFactOp) ([]byte, error) {
 		return nil, a.raiseFormatLevel(f)
 	case AddNotice:
 		return nil, a.addNotice(f)
+	case SetQuotaAlarm:
+		return nil, a.setQuotaAlarm(f)
 	case SetMemberDowntime:
 		return nil, a.setMemberDowntime(f)
 	case SetEncryptionProgress:

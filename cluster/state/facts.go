@@ -160,6 +160,7 @@ func init() {
 	register[SetBackup]()
 	register[SetNoOpenWritersFlag]()
 	register[RecordAcceptedDataLoss]()
+	register[SetQuotaAlarm]()
 }
 
 func register[T ClusterFactOp, P interface {

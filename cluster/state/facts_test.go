@@ -36,6 +36,7 @@ func sampleFacts() []ClusterFactOp {
 		EndSession{Session: 11},
 		SetNoOpenWritersFlag{On: true},
 		RecordAcceptedDataLoss{},
+		SetQuotaAlarm{Dir: 1, New: QuotaAlarm{QuotaFull, 2, 3}, Event: ClusterEventNotice{Kind: "quota full"}},
 		RaiseFormatLevel{Level: level.Newest},
 		AddNotice{ClusterEventNotice{Time: 5, Peer: cluster.PeerID{4}, Kind: "disk", Text: "full"}},
 		SetMemberDowntime{Mask: SetAway | SetUntil, MemberDowntime: MemberDowntime{

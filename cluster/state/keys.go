@@ -28,6 +28,7 @@ import (
 //	01 'E'                  encryption of older data
 //	01 'n' seq              event
 //	01 'N'                  number of the last event
+//	01 'q' inode            alarm of a directory's quota
 //	01 'u' seq              administrative act
 //	01 'U'                  number of the last one
 //	01 'C'                  the newest history range
@@ -55,6 +56,8 @@ var (
 	keyCopyPrefix = []byte{TagFacts, 'h'}
 	encryptionKey = []byte{TagFacts, 'E'}
 	tipKey        = []byte{TagFacts, 'C'}
+
+	quotaAlarmPrefix = []byte{TagFacts, 'q'}
 )
 
 func historyRangeKey(first uint64) []byte {
@@ -66,6 +69,10 @@ func memberKey(id cluster.PeerID) []byte { return append([]byte{TagFacts, 'm'}, 
 func absenceKey(id cluster.PeerID) []byte { return append([]byte{TagFacts, 'w'}, id[:]...) }
 
 func backupKey(id BackupID) []byte { return append([]byte{TagFacts, 'B'}, id[:]...) }
+
+func quotaAlarmKey(dir uint64) []byte {
+	return binary.BigEndian.AppendUint64([]byte{TagFacts, 'q'}, dir)
+}
 
 func tokenKey(id JoinTokenID) []byte { return append([]byte{TagFacts, 't'}, id[:]...) }
 

@@ -71,6 +71,7 @@ func TestNonAdminMayProposeOnlyFactsAboutItself(t *testing.T) {
 		{SetMemberDowntime{Mask: SetAway, MemberDowntime: MemberDowntime{Peer: other, Since: 1}}, denied},
 		{AddNotice{ClusterEventNotice{Peer: self, Kind: "disk"}}, ok},
 		{AddNotice{ClusterEventNotice{Peer: other, Kind: "disk"}}, denied},
+		{SetQuotaAlarm{Dir: 1}, denied},
 		{SetRebalanceStatus{Mask: SetWanted}, denied},
 		{SetBackup{Backup: Backup{Peer: self}}, denied},
 		{AddDataKey{DataKey{Generation: 1, Wrapped: []byte("w")}}, denied},

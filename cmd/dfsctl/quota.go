@@ -69,7 +69,13 @@ limits apply to the control plane, not to files:
 			return x.setQuota(c, client, path, args[0], "bytes=none,files=none")
 		}))
 
-	list := &cobra.Command{Use: "list", Short: "list all quotas and their usage", Args: cobra.NoArgs}
+	list := &cobra.Command{
+		Use:   "list",
+		Short: "list all quotas and their usage",
+		Long: `List the quotas of all directories and accounts, with their usage. Events and metrics name a directory
+only by the number in the column INODE.`,
+		Args: cobra.NoArgs,
+	}
 	history := list.Flags().Bool("history", false,
 		"also count data held only by snapshots, the trash and the desktop's trash; may take minutes")
 	list.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
@@ -272,10 +278,10 @@ func printPathQuotas(w io.Writer, path string, doc admin.DirQuotas, format locat
 }
 
 func printDirQuotas(w io.Writer, doc admin.DirQuotas, format locate.PathFormat) {
-	fmt.Fprintln(w, "DIRECTORY\tBYTES\tFILES")
+	fmt.Fprintln(w, "DIRECTORY\tBYTES\tFILES\tINODE")
 	for _, q := range doc.Directories {
 		dir, bytes, files := formatDirQuota(q, format)
-		fmt.Fprintf(w, "%s\t%s\t%s\n", dir, bytes, files)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\n", dir, bytes, files, q.Ino)
 	}
 	printCountingNote(w, doc)
 }

@@ -35,12 +35,12 @@ func formatHistoryProgress(p admin.HistoryProgress, elapsed time.Duration) strin
 }
 
 func printQuotaHistory(w io.Writer, dirs admin.DirQuotas, history admin.HistorySummary, format locate.PathFormat) {
-	fmt.Fprintln(w, "DIRECTORY\tBYTES\tHISTORY\tFILES")
+	fmt.Fprintln(w, "DIRECTORY\tBYTES\tHISTORY\tFILES\tINODE")
 	for _, q := range dirs.Directories {
 		dir, bytes, files := formatDirQuota(q, format)
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", dir, bytes, cluster.FormatBytes(*q.HistoryBytes), files)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\n", dir, bytes, cluster.FormatBytes(*q.HistoryBytes), files, q.Ino)
 	}
-	fmt.Fprintf(w, "(outside any quota)\t-\t%s\t-\n", cluster.FormatBytes(history.OutsideBytes))
+	fmt.Fprintf(w, "(outside any quota)\t-\t%s\t-\t-\n", cluster.FormatBytes(history.OutsideBytes))
 	fmt.Fprintf(w, "HISTORY is about what only snapshots and the trash hold: %s in all, without copies\n",
 		cluster.FormatBytes(history.Bytes))
 

@@ -30,7 +30,7 @@ var jobWorkloads = []jobWorkload{
 	{"files are removed", 1, []string{"size of the trash", "trash", "orphans"}, expireAlbumFiles},
 	{"snapshots come and go", 1, []string{"snapshots", "size of snapshots", "history"}, createAndDeleteSnapshots},
 	{"the drive fills", 1, []string{"alerts about room"}, func(s *scenario) { scheduleSnapshots(s); fillUntilFull(s) }},
-	{"a quota is set", 1, []string{"quotas"}, setQuotaOnLargeTree},
+	{"a quota is set", 1, []string{"quotas", "alerts about quotas"}, setQuotaOnLargeTree},
 	{"a file is patched", 1, []string{"fragmented windows", "defragmentation"}, fragmentFiles},
 	{"a backup is forgotten", 2, []string{"overdue backups", "passwords of backups"}, letBackupBecomeOverdue},
 	{"a server is lost", 2, []string{"missing copies", "logged extents", "progress of repair", "end of a repair"},
@@ -172,7 +172,7 @@ func createAndDeleteSnapshots(s *scenario) {
 	scheduleSnapshots(s)
 }
 
-// setQuotaOnLargeTree limits a tree that is too large for one op.
+// setQuotaOnLargeTree limits a tree that is too large for one op. The quota is nearly full.
 func setQuotaOnLargeTree(s *scenario) {
 	s.Must(s.randomMember().Use(func(d Mount) error {
 		err := d.Mkdir("/tree")
@@ -182,7 +182,7 @@ func setQuotaOnLargeTree(s *scenario) {
 		return err
 	}))
 	mustCtl(s.randomMember(), func(ctx context.Context, n *node.Node) (admin.DirQuotas, error) {
-		return n.SetQuota(ctx, "/tree", admin.QuotaLimits{Files: new(int64(5000))})
+		return n.SetQuota(ctx, "/tree", admin.QuotaLimits{Files: new(int64(1600))})
 	})
 }
 

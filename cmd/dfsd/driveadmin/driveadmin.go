@@ -6,6 +6,7 @@
 //	EncryptionAdminService  begins the encryption, and reports its progress
 //	CachePinService         adds, lists and removes pins
 //	UserAccountExchange     compares the users and groups of the peers
+//	QuotaMonitor            raises events about full quotas
 //	AdminAuditLogger        records administrative acts
 //
 // Requests about the trash, versions and snapshots go to the package history below this one, and those about members

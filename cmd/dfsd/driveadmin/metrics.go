@@ -61,6 +61,7 @@ func (r *ClusterStatusReporter) Metrics() []admin.Metric {
 	out = append(out, scrubService{r.Upkeep}.replicaMetrics()...)
 	out = append(out, r.diskMetrics()...)
 	out = append(out, history.TrashMetrics(r.Store)...)
+	out = append(out, quotaMetrics(r.Store)...)
 	out = append(out, r.Pinner.metrics()...)
 	out = append(out, r.Plane.Metrics()...)
 	out = append(out, history.SnapshotMetrics(r.Snapshotter.SnapshotStatus())...)

@@ -3,7 +3,9 @@ package driveadmin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
+	"strconv"
 
 	"dfs/cluster/admin"
 	"dfs/fs/drive"
@@ -71,21 +73,57 @@ func quotaLimit(n int64) *int64 {
 }
 
 func isQuotaFull(q meta.Quota) bool {
-	isNearLimit := func(used, limit int64) bool {
-		return limit != meta.NoLimit && float64(used)*100 >= float64(limit)*admin.FullPercent
+	return reachesPercent(q.Bytes, q.MaxBytes, admin.FullPercent) ||
+		reachesPercent(q.Files, q.MaxFiles, admin.FullPercent)
+}
+
+func reachesPercent(used, limit int64, percent float64) bool {
+	return limit != meta.NoLimit && float64(used)*100 >= float64(limit)*percent
+}
+
+// readQuotas returns all quotas of the newest state.
+func readQuotas(s *drive.MetaStore) ([]meta.Quota, error) {
+	v, err := s.NewestFullView()
+	if err != nil {
+		return nil, err
 	}
-	return isNearLimit(q.Bytes, q.MaxBytes) || isNearLimit(q.Files, q.MaxFiles)
+	defer v.Close()
+	return v.Quotas()
+}
+
+// readableQuotas is readQuotas for reports, which go on after an error.
+func readableQuotas(s *drive.MetaStore) []meta.Quota {
+	list, err := readQuotas(s)
+	if err != nil && !errors.Is(err, fault.Busy) { // busy: the state is being fetched
+		s.Log.Warn("cannot read the quotas", "err", err)
+	}
+	return list
 }
 
 // countFullQuotas returns the number of full quotas.
 func countFullQuotas(s *drive.MetaStore) int {
-	v := s.FullView(0)
-	defer v.Close()
-	list, err := v.Quotas()
-	if err != nil {
-		s.Log.Warn("cannot read the quotas", "err", err)
+	return len(slices.DeleteFunc(readableQuotas(s), func(q meta.Quota) bool { return !isQuotaFull(q) }))
+}
+
+// quotaMetrics returns the use and the limits of each quota. They name no path, because all users of the machine can
+// read metrics. A limit that is not set has no series.
+func quotaMetrics(s *drive.MetaStore) (metrics []admin.Metric) {
+	for _, q := range readableQuotas(s) {
+		labels := []admin.MetricLabel{{Name: "inode", Value: strconv.FormatUint(uint64(q.Dir), 10)}}
+		add := func(name, help string, value int64) {
+			metrics = append(metrics, admin.Metric{Name: name, Help: help, Labels: labels, Value: float64(value)})
+		}
+
+		add("dfs_quota_used_bytes", "Bytes that count against the directory's quota.", q.Bytes)
+		add("dfs_quota_used_files", "Files and directories that count against the directory's quota.", q.Files)
+		if q.MaxBytes != meta.NoLimit {
+			add("dfs_quota_limit_bytes", "Bytes that the directory's quota allows.", q.MaxBytes)
+		}
+		if q.MaxFiles != meta.NoLimit {
+			add("dfs_quota_limit_files", "Files and directories that the directory's quota allows.", q.MaxFiles)
+		}
 	}
-	return len(slices.DeleteFunc(list, func(q meta.Quota) bool { return !isQuotaFull(q) }))
+	return metrics
 }
 
 // SetQuota implements admin.QuotaHandler.

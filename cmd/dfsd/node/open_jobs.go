@@ -6,6 +6,7 @@ import (
 
 	"dfs/cluster/backups"
 	"dfs/cluster/job"
+	"dfs/cmd/dfsd/driveadmin"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
@@ -73,8 +74,9 @@ func (n *Node) openJobs() {
 }
 
 func (n *Node) runJobs(ctx context.Context) error {
+	quotas := &driveadmin.QuotaMonitor{Self: n.id.ID(), Store: n.store, Now: n.cfg.Machine.Now}
 	n.leader.jobs.Run(ctx, slices.Concat(n.PlanRegistry.Jobs(), n.repairs.Jobs(), n.rewrites.Jobs(),
-		n.snapshotJobs())...)
+		n.snapshotJobs(), []job.Job{quotas.Job()})...)
 	return nil
 }
 
