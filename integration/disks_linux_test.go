@@ -3,8 +3,6 @@ package integration
 import (
 	"bytes"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -252,12 +250,7 @@ func TestSinglePeerKeepsSyncedDataThroughDiskOutages(t *testing.T) {
 // metricSum adds up all series of a metric.
 func metricSum(t *testing.T, p *harness.Peer, name string) (sum float64) {
 	t.Helper()
-	resp, err := http.Get("http://" + p.Status().Self.HTTP + "/metrics")
-	must(t, err)
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	must(t, err)
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(fetchMetrics(t, p)) {
 		if strings.HasPrefix(line, name+"{") {
 			var value float64
 			fmt.Sscan(line[strings.LastIndexByte(line, ' '):], &value)

@@ -99,8 +99,27 @@ func TestDirectoryQuotasHoldOnAllMounts(t *testing.T) {
 	if out, _ := second.Ctl("status"); !strings.Contains(out, "the quota of 1 directory is full") {
 		t.Errorf("status: %s", out)
 	}
-	if out, code := second.Ctl("quota", "list"); code != 0 || !strings.Contains(out, "4 of 4 (full)") {
+	var listed admin.DirQuotas
+	second.CtlJSON(&listed, "quota", "list")
+	ino := listed.Directories[0].Ino
+	if out, code := second.Ctl("quota", "list"); code != 0 ||
+		!strings.Contains(out, fmt.Sprintf("4 of 4 (full)  %d\n", ino)) {
 		t.Errorf("quota list: %s", out)
+	}
+
+	metrics := fetchMetrics(t, second)
+	for name, value := range map[string]float64{
+		"dfs_quota_used_bytes":  float64(listed.Directories[0].Bytes),
+		"dfs_quota_limit_bytes": 4 << 20,
+		"dfs_quota_used_files":  4,
+		"dfs_quota_limit_files": 4,
+	} {
+		if want := fmt.Sprintf("\n%s{inode=\"%d\"} %g\n", name, ino, value); !strings.Contains(metrics, want) {
+			t.Errorf("the metrics lack %q", want)
+		}
+	}
+	if strings.Contains(metrics, "photos") {
+		t.Error("the metrics name the directory")
 	}
 
 	limit := int64(16 << 20)
