@@ -2,9 +2,9 @@ package worker
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"dfs/net/clock/clocktest"
 	"dfs/sched/plane"
 )
 
@@ -28,7 +28,7 @@ func (p *slowToFreeze) Thaw() error {
 func (p *slowToFreeze) CPU() time.Duration { return 0 }
 
 func TestAttemptGetsAnotherTurnIfAllOthersEndWhileItFreezes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		const quantum = 50 * time.Millisecond
 		slots := newCPUSlotScheduler()
 		slots.setSlots(2)
