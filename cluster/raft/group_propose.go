@@ -82,23 +82,30 @@ type proposeArgs struct {
 	keepSending  bool   // send it until it is applied, even if the caller stops waiting
 }
 
+// CheckProposal returns the error with which this peer would refuse to propose body now. Call it before any work that
+// prepares a proposal and waits for other peers.
+func (g *Group) CheckProposal(body []byte) error {
+	if len(body) > BodyMax {
+		return fault.New("propose", fault.TooBig, "%d bytes", len(body))
+	}
+	if g.options.CheckOwn != nil {
+		if err := g.options.CheckOwn(body); err != nil {
+			return err
+		}
+	}
+	if m, ok := g.options.Machine.(OpCompatibilityChecker); ok {
+		return m.Admits(body)
+	}
+	return nil
+}
+
 // propose passes a proposal to the core, and returns the index of its entry and its result. It first waits until fewer
 // than WindowMax proposals are in progress.
 func (g *Group) propose(ctx context.Context, args proposeArgs) (uint64, []byte, error) {
 	const op = "propose"
 	body := args.body
-	if len(body) > BodyMax {
-		return 0, nil, fault.New(op, fault.TooBig, "%d bytes", len(body))
-	}
-	if g.options.CheckOwn != nil {
-		if err := g.options.CheckOwn(body); err != nil {
-			return 0, nil, err
-		}
-	}
-	if m, ok := g.options.Machine.(OpCompatibilityChecker); ok {
-		if err := m.Admits(body); err != nil {
-			return 0, nil, err
-		}
+	if err := g.CheckProposal(body); err != nil {
+		return 0, nil, err
 	}
 
 	// The slot comes first, so Core.Propose never finds its window full.

@@ -150,7 +150,13 @@ func (s *MetaStore) apply(ctx context.Context, onlySession uint64, op meta.Op,
 	}
 	defer end()
 
-	if s.RecallTree != nil {
+	body := meta.Encode(op)
+	if s.RecallTree != nil && meta.MayChangeTrees(op) {
+		// A peer that is too old for op may not understand its recall either, which would be repeated without end.
+		if err := s.Group.CheckProposal(body); err != nil {
+			return meta.Result{}, err
+		}
+
 		trees := delegate.TreeRecaller{View: s.NewestFullView, Recall: s.RecallTree}
 		recallAgain, err := trees.Before(ctx, op)
 		if err != nil {
@@ -159,7 +165,6 @@ func (s *MetaStore) apply(ctx context.Context, onlySession uint64, op meta.Op,
 		defer recallAgain()
 	}
 
-	body := meta.Encode(op)
 	for {
 		snapshotsBefore := s.Session.Snapshots.Load()
 		raw, err := propose(ctx, body)

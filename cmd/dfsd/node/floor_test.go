@@ -77,6 +77,26 @@ func TestCommandsChangeNoFilesBelowFloor(t *testing.T) {
 	})
 }
 
+func TestRefusedOpRecallsNoDelegations(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
+		c := startHeldBackCluster(t)
+		c.asOldProgram(func() {
+			must(t, c.a.applyOp(meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Mode: 0o644, Delegate: true}))
+		})
+		c.a.store.RecallTree = func(context.Context, uint64, meta.Ino) error {
+			return fault.New("recall", fault.Invalid, "an old program cannot read this request")
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+
+		_, err := c.a.store.Apply(ctx, meta.SetWriteBack{Dir: meta.Root, On: true})
+
+		if !errors.Is(err, fault.Unsupported) {
+			t.Errorf("got %v, want a refusal", err)
+		}
+	})
+}
+
 func TestAdminRequestsChangeNothingBelowFloor(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a := startHeldBackCluster(t).a
