@@ -52,6 +52,9 @@ func TestLayoutSetSwitchesWriteBackOnAndOff(t *testing.T) {
 
 	ann.run("dfsctl layout set ann commit=auto; dfsctl layout set ann/a commit=auto", 0, "")
 	checkDefault("ann", "ann/a", "ann/a/b")
+
+	ann.run("dfsctl layout set ann commit=writeback", 0, "commit=writeback")
+	checkDefault("ann/a", "ann/a/b")
 }
 
 // git syncs neither loose objects nor branches by default, so only the order of its changes protects it. The repository

@@ -147,7 +147,7 @@ inherit its layout.
   commit=close            write-through: closes and removals always wait for the other peers
   commit=writeback        write-back caching in PATH and below, for checkouts, builds and scratch
                           data; a failure can lose the last second of changes
-  commit=auto             restore the default
+  commit=auto             the default, even if a directory above has or gets commit=writeback
   trash=TIME|off|inherit  how long the trash keeps files removed from now on, in PATH and below
 
 Existing files follow a new replica or shard count, except in subdirectories with a different one. Further replicas

@@ -1,6 +1,8 @@
 package meta
 
 import (
+	"dfs/cluster/level"
+	"dfs/cluster/state"
 	"dfs/net/wire"
 )
 
@@ -8,7 +10,8 @@ import (
 // it, down to the next directory with a rule or with commit=close. Unless Dir belongs to root, the rule also ends at
 // the first directory of another owner. So users weaken the durability only of files that they could remove.
 //
-// Without On, Dir loses its rule. If a rule holds in its parent, it gets one that switches write-back off instead.
+// Without On, Dir gets a rule that exempts it from the rules above, including later ones. The root only loses its rule.
+// Below level.Level28, so does every directory whose parent has no write-back caching.
 //
 // Errors: fault.NotExist, NotDir.
 type SetWriteBack struct {
@@ -36,12 +39,17 @@ var setWriteBackOp = registerOp(opSpec[SetWriteBack]{
 type WriteBackRule uint64
 
 const (
-	NoWriteBackRule WriteBackRule = iota
-	WriteBackOff                  // rules above do not hold here
+	NoWriteBackRule     WriteBackRule = iota
+	countedWriteBackOff               // WriteBackOff as it is stored below level.Level28
 	WriteBackOn
+	WriteBackOff // rules above do not hold here
 )
 
-// writeBackCountKey has the number of rules, so that a drive without any pays one read for WriteBackRoot.
+// isCounted reports whether writeBackCountKey counts the rule.
+func (r WriteBackRule) isCounted() bool { return r == WriteBackOn || r == countedWriteBackOff }
+
+// writeBackCountKey has the number of counted rules, so that a drive without write-back caching pays one read for
+// WriteBackRoot.
 var writeBackCountKey = []byte{tag, '#'}
 
 func writeBackKey(dir Ino) []byte { return appendUint64(keyPrefix('+'), uint64(dir)) }
@@ -51,9 +59,18 @@ func readWriteBackCount(r stateReader) (uint64, error) {
 	return uint64At(b, 0), err
 }
 
-func readWriteBackRule(r stateReader, dir Ino) (WriteBackRule, error) {
+func readStoredWriteBackRule(r stateReader, dir Ino) (WriteBackRule, error) {
 	b, _, err := r.Get(writeBackKey(dir))
 	return WriteBackRule(uint64At(b, 0)), err
+}
+
+// readWriteBackRule returns WriteBackOff for both stored forms of that rule.
+func readWriteBackRule(r stateReader, dir Ino) (WriteBackRule, error) {
+	rule, err := readStoredWriteBackRule(r, dir)
+	if rule == countedWriteBackOff {
+		rule = WriteBackOff
+	}
+	return rule, err
 }
 
 func (a *opApplier) setWriteBack(op SetWriteBack) error {
@@ -67,32 +84,40 @@ func (a *opApplier) setWriteBack(op SetWriteBack) error {
 		return a.setWriteBackRule(op.Dir, WriteBackOn)
 	}
 
+	formatLevel, err := state.NewView(a.tx).Level()
+	if err != nil {
+		return err
+	}
+	if formatLevel >= level.Level28 && op.Dir != Root {
+		return a.setWriteBackRule(op.Dir, WriteBackOff)
+	}
+
 	inherits, err := parentHasWriteBack(a.tx, dir.Inode)
 	if err != nil {
 		return err
 	}
 	if inherits {
-		return a.setWriteBackRule(op.Dir, WriteBackOff)
+		return a.setWriteBackRule(op.Dir, countedWriteBackOff)
 	}
 	return a.setWriteBackRule(op.Dir, NoWriteBackRule)
 }
 
 // setWriteBackRule replaces or removes the rule of a directory.
 func (a *opApplier) setWriteBackRule(dir Ino, rule WriteBackRule) error {
-	count, err := readWriteBackCount(a.tx)
-	if err != nil || (count == 0 && rule == NoWriteBackRule) {
-		return err
-	}
-	old, err := readWriteBackRule(a.tx, dir)
+	old, err := readStoredWriteBackRule(a.tx, dir)
 	if err != nil || old == rule {
 		return err
 	}
-
-	if old == NoWriteBackRule {
-		count++
+	count, err := readWriteBackCount(a.tx)
+	if err != nil {
+		return err
 	}
-	if rule == NoWriteBackRule {
+
+	if old.isCounted() {
 		count--
+	}
+	if rule.isCounted() {
+		count++
 	}
 	if err := a.setOrDeleteNumber(writeBackKey(dir), uint64(rule)); err != nil {
 		return err
@@ -117,12 +142,12 @@ func (v *StateView) OwnWriteBackRule(dir Ino) (WriteBackRule, error) {
 	return readWriteBackRule(v.r, dir)
 }
 
-// ConcernsWriteBack reports whether dir has a rule, or its parent has write-back caching. Otherwise its layout alone
-// says when changes are committed, and a SetWriteBack without On would change nothing.
+// ConcernsWriteBack reports whether dir has write-back caching, or would have it without commit=close. Otherwise its
+// layout alone says when changes are committed.
 func (v *StateView) ConcernsWriteBack(dir Inode) (bool, error) {
 	rule, err := readWriteBackRule(v.r, dir.Ino)
 	if err != nil || rule != NoWriteBackRule {
-		return err == nil, err
+		return rule == WriteBackOn, err
 	}
 	return parentHasWriteBack(v.r, dir)
 }

@@ -65,6 +65,47 @@ func TestNearestWriteBackRuleHolds(t *testing.T) {
 	d.checkNoWriteBackKeys()
 }
 
+func TestExemptionHoldsAgainstLaterWriteBackRules(t *testing.T) {
+	d := newWriteBackDrive(t)
+	d.applyFact(state.RaiseFormatLevel{Level: level.Level28})
+	top := d.createDir(Root, "top")
+	exempt := d.createDir(top, "exempt")
+	below := d.createDir(exempt, "below")
+
+	d.mustApply(SetWriteBack{Dir: exempt})
+	d.mustApply(SetWriteBack{Dir: top, On: true})
+	d.checkWriteBackRoot(top, top)
+	d.checkWriteBackRoot(below, 0)
+
+	d.mustApply(SetWriteBack{Dir: exempt, On: true})
+	d.checkWriteBackRoot(below, exempt)
+}
+
+func TestExemptionsAreNotCountedAndGoWithTheirDirectories(t *testing.T) {
+	d := newWriteBackDrive(t)
+	dir := d.createDir(Root, "dir")
+	d.mustApply(SetWriteBack{Dir: Root, On: true})
+	d.mustApply(SetWriteBack{Dir: dir}) // the earlier level counts it
+	d.applyFact(state.RaiseFormatLevel{Level: level.Level28})
+	d.checkWriteBackRoot(dir, 0)
+
+	d.mustApply(SetWriteBack{Dir: dir})
+	d.mustApply(SetWriteBack{Dir: Root})
+
+	v := d.view()
+	defer v.Close()
+	if hasRules, err := v.HasWriteBackRules(); err != nil || hasRules {
+		t.Errorf("HasWriteBackRules = %v (%v), want false", hasRules, err)
+	}
+	if dirs, err := v.TreesChangedBy(SetWriteBack{Dir: dir}); err != nil || len(dirs) > 0 {
+		t.Errorf("TreesChangedBy = %v (%v), want nothing to recall", dirs, err)
+	}
+
+	d.mustApply(Rmdir{Dir: Root, Name: "dir"})
+	d.mustApply(ReapOrphans{Inos: []Ino{dir}})
+	d.checkNoWriteBackKeys()
+}
+
 func TestWriteBackEndsAtCommitCloseAndAfterMoveOut(t *testing.T) {
 	d := newWriteBackDrive(t)
 	top := d.createDir(Root, "top")

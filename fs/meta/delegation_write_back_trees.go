@@ -18,7 +18,7 @@ func (n *Inode) HomeDir() Ino {
 	return n.FirstDir()
 }
 
-// HasWriteBackRules reports whether any directory has a rule for write-back caching.
+// HasWriteBackRules reports whether any directory may have write-back caching.
 func (v *StateView) HasWriteBackRules() (bool, error) {
 	count, err := readWriteBackCount(v.r)
 	return count > 0, err
@@ -73,16 +73,24 @@ func MayChangeTrees(op Op) bool {
 func (v *StateView) TreesChangedBy(op Op) (dirs []Ino, err error) {
 	switch o := op.(type) {
 	case SetWriteBack:
-		return []Ino{o.Dir}, nil
-	case SetAttr:
-		if root, err := v.WriteBackRoot(o.Ino); err != nil || root == 0 {
-			return nil, err
+		if o.On {
+			return []Ino{o.Dir}, nil
 		}
-		return []Ino{o.Ino}, nil
+		return v.dirIfWriteBack(o.Dir)
+	case SetAttr:
+		return v.dirIfWriteBack(o.Ino)
 	case Rename:
 		return v.dirsMovedAcrossBorder(o)
 	}
 	return nil, nil
+}
+
+// dirIfWriteBack returns dir if it has write-back caching, and otherwise nothing.
+func (v *StateView) dirIfWriteBack(dir Ino) ([]Ino, error) {
+	if root, err := v.WriteBackRoot(dir); err != nil || root == 0 {
+		return nil, err
+	}
+	return []Ino{dir}, nil
 }
 
 // dirsMovedAcrossBorder returns the directories that op moves into or out of a write-back tree.

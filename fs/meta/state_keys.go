@@ -36,7 +36,7 @@ import (
 //	'z'                          size and history of the trash, and the rule of the root
 //	'g' session ino              delegation; its value is empty, acquiredMark or untilCloseMark
 //	'+' dir                      its rule for write-back caching (delegation_write_back.go)
-//	'#'                          the number of these rules
+//	'#'                          the number of these rules, without the exemptions since level 28
 //	'q' session                  journal record: the last applied op of its batches, and where its journal is
 //	'h' copies peers             histogram: extents and blocks with this number of wanted copies on this set of peers
 //	'v' index op n               unsynced commit (n 0), and the pieces that it replaced (all n)

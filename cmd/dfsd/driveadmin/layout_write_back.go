@@ -27,19 +27,30 @@ func cutWriteBack(text string) (commit, rest string) {
 	return commit, strings.Join(parts, ",")
 }
 
-// writeBackOpFor returns the op that a value of the setting "commit" needs in dir, or nil. Without rules there is no
-// op, so that commit=close and commit=auto work below its level.
+// writeBackOpFor returns the op that a value of the setting "commit" needs in dir, or nil.
 func writeBackOpFor(v *meta.StateView, dir meta.Inode, commit string) (*meta.SetWriteBack, error) {
 	switch commit {
 	case "":
 		return nil, nil
-	case admin.CommitWriteBack:
-		return &meta.SetWriteBack{Dir: dir.Ino, On: true}, nil
+	case admin.CommitClose:
+		if concerned, err := v.ConcernsWriteBack(dir); err != nil || !concerned {
+			return nil, err
+		}
 	}
-	if concerned, err := v.ConcernsWriteBack(dir); err != nil || !concerned {
-		return nil, err
+	return &meta.SetWriteBack{Dir: dir.Ino, On: commit == admin.CommitWriteBack}, nil
+}
+
+// noteMissingExemption warns if commit=auto has left dir without a rule, as it may below level.Level28.
+func noteMissingExemption(l *admin.Layout, v *meta.StateView, dir meta.Ino, commit string) error {
+	if commit != admin.CommitAuto || dir == meta.Root {
+		return nil
 	}
-	return &meta.SetWriteBack{Dir: dir.Ino}, nil
+	rule, err := v.OwnWriteBackRule(dir)
+	if err == nil && rule == meta.NoWriteBackRule {
+		l.Note = strings.TrimPrefix(l.Note+"; to exempt it from write-back caching that is enabled above it later, "+
+			"repeat this command once all peers are updated", "; ")
+	}
+	return err
 }
 
 // addWriteBackRule adds commit=writeback to the layout of a directory in which a rule holds.

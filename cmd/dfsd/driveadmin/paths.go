@@ -283,7 +283,7 @@ func (svc *FileAdminService) SetLayout(ctx context.Context, path, text string) (
 		return LayoutLimit{Roster: svc.Roster}.check(admin.CallerOf(ctx), inode.Layout, set.Layout)
 	})
 
-	if err == nil && writeBack != nil { // first, because an older level refuses it
+	if err == nil && writeBack != nil {
 		_, err = svc.Store.Apply(ctx, *writeBack)
 	}
 	if err == nil && rule != nil {
@@ -300,7 +300,8 @@ func (svc *FileAdminService) SetLayout(ctx context.Context, path, text string) (
 	v := svc.Store.FullView(0)
 	defer v.Close()
 	if dir, statErr := v.Stat(set.Ino); statErr == nil {
-		err = errors.Join(svc.addWriteBackRule(&layout, v, dir.Ino), addTrashRule(&layout, v, dir))
+		err = errors.Join(svc.addWriteBackRule(&layout, v, dir.Ino), addTrashRule(&layout, v, dir),
+			noteMissingExemption(&layout, v, dir.Ino, commit))
 	}
 	if rule != nil && !strings.Contains(layout.Text, "trash=") {
 		layout.Text += ",trash=" + layout.Trash
