@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"reflect"
 	"regexp"
 	"strings"
 	"testing"
@@ -45,7 +46,22 @@ func TestConvertCountsFilesThatHardLinksKeepSafer(t *testing.T) {
 	var doc admin.Conversion
 	code := p.CtlJSON(&doc, "layout", "convert", "--wait", p.Path("top"))
 
-	if want := (admin.UnchangedLayouts{Linked: 1}); code != 0 || doc.Unchanged != want {
+	if want := (admin.UnchangedLayouts{Linked: 1}); code != 0 || !reflect.DeepEqual(doc.Unchanged, want) {
 		t.Errorf("exit code %d and %+v, want 0 and %+v", code, doc.Unchanged, want)
+	}
+}
+
+func TestConvertNamesTheSubdirectoriesThatItSpares(t *testing.T) {
+	harness.Parallel(t)
+	p := harness.Start(t, 1, harness.Options{}).Peer(1)
+	harness.Shell(t, p.Mount, "mkdir -p top/photos")
+	ctlOK(t, p, "layout", "set", p.Path("top/photos"), "copies=3")
+
+	out := ctlOK(t, p, "layout", "convert", "--wait", p.Path("top"))
+
+	listed := regexp.MustCompile("1 directory kept a safer layout.*\n +" + regexp.QuoteMeta(p.Path("top/photos")) +
+		" +copies=3,")
+	if !listed.MatchString(out) {
+		t.Errorf("got\n%s\nwant top/photos with its layout", out)
 	}
 }

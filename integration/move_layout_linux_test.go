@@ -73,6 +73,7 @@ func TestMovedFilesGetTheirCopies(t *testing.T) {
 	runCtl("layout", "convert", "--wait", p.Path("top/one"))
 	wantThreeCopies("top/three/linked")
 	runCtl("layout", "set", p.Path("top"), "copies=1")
+	runCtl("layout", "set", p.Path("top/three"), "copies=1")
 	runCtl("layout", "convert", "--wait", p.Path("top")) // both names are below it
 	var where admin.Where
 	p.CtlJSON(&where, "where", p.Path("top/three/linked"))

@@ -25,8 +25,19 @@ type UnchangedLayouts struct {
 	// Settings has the converted directory's values of those that differ, such as "policy=local-first,unit=64K".
 	Settings string `json:"settings"`
 
-	Linked   int `json:"linked"`   // files that keep a safer layout, because they have a hard link outside
+	Linked   int `json:"linked"`   // files that keep a safer layout, because they have a hard link outside or in Spared
 	Unlisted int `json:"unlisted"` // directories that the user may not list, whose contents were left out
+
+	// Spared lists the subdirectories that keep a layout of their own, because it survives more failures. The counts
+	// above leave out their contents.
+	Spared     []SparedDir `json:"spared,omitempty"`
+	MoreSpared int         `json:"more_spared,omitempty"` // those beyond the limit of the list
+}
+
+// SparedDir is a subdirectory that a conversion has not made less safe.
+type SparedDir struct {
+	Path   Path   `json:"path"` // in the drive
+	Layout string `json:"layout"`
 }
 
 // LayoutPlan describes the effect of a layout.
@@ -52,7 +63,8 @@ type ConversionHandler interface {
 	// PlanLayout describes the effect of a layout on a directory, without setting it.
 	PlanLayout(ctx context.Context, path, text string) (LayoutPlan, error)
 	// ConvertLayout gives everything below a directory its number of copies or shards, and begins to convert the files.
-	// It does not wait until the files have been idle for a while. It returns fault.NotDir.
+	// It spares subdirectories with a safer layout of their own. It does not wait until the files have been idle for a
+	// while. It returns fault.NotDir.
 	ConvertLayout(ctx context.Context, path string) (Conversion, error)
 	// ApplyLayouts is like ConvertLayout for the files whose layouts have parity. It changes no layout.
 	ApplyLayouts(ctx context.Context, path string) (Conversion, error)

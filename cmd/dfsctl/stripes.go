@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/net/fault"
+	"dfs/net/plural"
 )
 
 func (x *app) layoutPlanCmd() *cobra.Command {
@@ -61,8 +63,9 @@ func (x *app) layoutConvertCmd() *cobra.Command {
 		Long: `Give everything below DIR the replica or shard count of DIR, and convert the files now rather than
 an hour after their last write. Small files are also packed into shared extents.
 
-Existing files and directories keep their own policy, unit and commit setting, and a file with a hard link outside DIR
-never becomes less safe. The command reports how many differ from DIR for these reasons, and how to change them.`,
+A subdirectory keeps a layout of its own if that survives more failures than DIR's, and a file with a hard link there
+or outside DIR never becomes less safe. Existing files and directories also keep their policy, unit and commit setting.
+The command reports what differs from DIR for these reasons, and how to change it.`,
 		Example: "  dfsctl layout set ~/dfs/photos ec=4+2\n  dfsctl layout convert --wait ~/dfs/photos",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -82,6 +85,7 @@ never becomes less safe. The command reports how many differ from DIR for these 
 
 		err = x.printResult(c, doc, func(w io.Writer) {
 			printConversion(w, doc)
+			printSparedDirs(w, args[0], path, doc.Unchanged)
 			printUnchangedLayouts(w, args[0], doc.Unchanged)
 		})
 		if err != nil {
@@ -125,17 +129,30 @@ func printConversion(w io.Writer, d admin.Conversion) {
 	}
 }
 
+// printSparedDirs lists the subdirectories that have kept a safer layout. The user has typed dir for drivePath.
+func printSparedDirs(w io.Writer, dir, drivePath string, u admin.UnchangedLayouts) {
+	if len(u.Spared) == 0 {
+		return
+	}
+
+	fmt.Fprintf(w, "note: %s kept a safer layout; to lower one: dfsctl layout set SUBDIRECTORY LAYOUT\n",
+		countDirs(len(u.Spared)+u.MoreSpared))
+	for _, spared := range u.Spared {
+		below := strings.TrimPrefix(string(spared.Path), drivePath)
+		fmt.Fprintf(w, "  %s\t%s\n", cli.Printable(filepath.Join(dir, below)), spared.Layout)
+	}
+	if u.MoreSpared > 0 {
+		fmt.Fprintf(w, "  and %d more\n", u.MoreSpared)
+	}
+}
+
+func countDirs(n int) string { return plural.Count(n, "directory", "directories") }
+
 // printUnchangedLayouts says what the conversion of dir has left unchanged, and how to change it.
 func printUnchangedLayouts(w io.Writer, dir string, u admin.UnchangedLayouts) {
 	// Without --reflink=never, the copy would share the extents of the original.
 	const rewriteAdvice = "to rewrite each: cp -a --reflink=never FILE FILE.new && mv FILE.new FILE"
 	settings := cli.Printable(u.Settings)
-	countDirs := func(n int) string {
-		if n == 1 {
-			return "1 directory"
-		}
-		return fmt.Sprintf("%d directories", n)
-	}
 
 	if u.Dirs > 0 {
 		fmt.Fprintf(w, "note: %s not changed to %s; to change each: dfsctl layout set SUBDIRECTORY %s\n",
@@ -146,8 +163,12 @@ func printUnchangedLayouts(w io.Writer, dir string, u admin.UnchangedLayouts) {
 			cli.Count(u.Files, "file"), settings, rewriteAdvice)
 	}
 	if u.Linked > 0 {
-		fmt.Fprintf(w, "note: %s with a hard link outside %s kept a safer layout; %s\n",
-			cli.Count(u.Linked, "file"), cli.Printable(dir), rewriteAdvice)
+		place := "outside " + cli.Printable(dir)
+		if len(u.Spared) > 0 {
+			place += " or in a safer subdirectory"
+		}
+		fmt.Fprintf(w, "note: %s with a hard link %s kept a safer layout; %s\n",
+			cli.Count(u.Linked, "file"), place, rewriteAdvice)
 	}
 	if u.Unlisted > 0 {
 		fmt.Fprintf(w, "note: skipped the contents of %s that you may not list; to include them, use sudo\n",

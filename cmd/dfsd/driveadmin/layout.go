@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"golang.org/x/sync/errgroup"
@@ -25,43 +23,39 @@ const layoutChangesMax = 64 // maximum of files whose layout changes at once
 // ConvertLayout implements admin.ConversionHandler.
 func (svc *FileAdminService) ConvertLayout(ctx context.Context, path string) (admin.Conversion, error) {
 	top, err := svc.lookupDir(ctx, path)
+	role := svc.Roster.Role()
+	if err == nil && role == cluster.Admin {
+		// Afterwards, a subdirectory that differs from its parent has a layout of its own.
+		if err = svc.Rewrites.PropagateLayouts(ctx); err == nil {
+			top, err = svc.lookupDir(ctx, path)
+		}
+	}
 	if err != nil {
 		return admin.Conversion{}, err
 	}
 
-	files := []meta.Ino{} // nil would convert the whole drive
-	tally := layoutTally{top: top.Layout, differing: map[string]bool{}}
 	var changes errgroup.Group
 	changes.SetLimit(layoutChangesMax)
-	unlistedDirs, err := svc.walkBelow(ctx, top, func(i meta.Inode, linkedOutside bool) {
-		if i.Type == meta.File {
-			files = append(files, i.Ino)
-		} else if i.Type != meta.Dir {
-			return
-		}
-
-		want := withRedundancyOf(top.Layout, i.Layout)
-		if linkedOutside { // its other directory may be safer
-			want = i.Layout.MovedTo(top.Layout, true)
-		}
-		tally.add(i.Type, want)
-		if i.Layout != want {
-			changes.Go(func() error { return access.IgnoreNotExist(svc.changeLayout(ctx, i.Ino, want)) })
-		}
+	converter := newTreeConverter(top.Layout, func(ino meta.Ino, want placement.Layout) {
+		changes.Go(func() error { return access.IgnoreNotExist(svc.changeLayout(ctx, ino, want)) })
 	})
+	unlistedDirs, err := walkNames(ctx, svc, top, convertedDir{path: path}, converter.visit)
+	if err == nil {
+		converter.finishHardLinks()
+	}
 	if err = errors.Join(err, changes.Wait()); err != nil {
 		return admin.Conversion{}, err
 	}
 
-	if role := svc.Roster.Role(); role != cluster.Admin {
+	if role != cluster.Admin {
 		// The log would refuse the new stripes and packs, and the other peers would refuse to delete them.
 		return admin.Conversion{}, fault.Advise(fault.New("convert", fault.Permission,
-			"the files have the layout now, but a peer with the role %s cannot convert them", role),
+			"the files get the layout, but a peer with the role %s cannot convert them", role),
 			"wait until the leader does it, an hour after their last write; or use an admin's machine")
 	}
 
-	conversion, err := conversionOf(svc.Rewrites.RequestConversion(path, files))
-	conversion.Unchanged = tally.report(unlistedDirs)
+	conversion, err := conversionOf(svc.Rewrites.RequestConversion(path, converter.files))
+	conversion.Unchanged = converter.tally.report(unlistedDirs)
 	return conversion, err
 }
 
@@ -120,11 +114,7 @@ func (svc *FileAdminService) PlanLayout(ctx context.Context, path, text string) 
 	}
 
 	var files []meta.Ino
-	unlistedDirs, err := svc.walkBelow(ctx, top, func(i meta.Inode, _ bool) {
-		if i.Type == meta.File {
-			files = append(files, i.Ino)
-		}
-	})
+	unlistedDirs, err := svc.walkFiles(ctx, top, func(file meta.Inode) { files = append(files, file.Ino) })
 	if err != nil {
 		return plan, err
 	}
@@ -197,65 +187,6 @@ func (svc *FileAdminService) lookupDir(ctx context.Context, path string) (top me
 		return nil
 	})
 	return top, err
-}
-
-// walkBelow calls fn for all files and directories below a directory, once for each inode. linkedOutside says that a
-// file also has a name outside. It leaves out the contents of the directories that the user may not list, and counts
-// these.
-func (svc *FileAdminService) walkBelow(
-	ctx context.Context, top meta.Inode, fn func(i meta.Inode, linkedOutside bool),
-) (int, error) {
-	user := access.Actor(ctx, svc.IDs, svc.Roster.Role())
-	unlistedDirs := 0
-	hardLinkedFiles := map[meta.Ino]meta.Inode{} // the files with several names; Nlink counts those that were not seen
-	for todo := []meta.Ino{top.Ino}; len(todo) > 0; todo = todo[1:] {
-		for after, more := meta.DirCursor(0), true; more; {
-			if err := ctx.Err(); err != nil {
-				return unlistedDirs, fault.WrapKind("layout", fault.Canceled, err)
-			}
-
-			v, err := svc.Store.NewestFullView()
-			if err != nil {
-				return unlistedDirs, err
-			}
-			list, err := user.List(v, todo[0], after, 256)
-			v.Close()
-			if errors.Is(err, fault.Permission) {
-				unlistedDirs++
-				break
-			}
-			if err != nil {
-				if err = access.IgnoreNotExist(err); err != nil {
-					return unlistedDirs, err
-				}
-				break
-			}
-
-			more = len(list) == 256
-			for _, d := range list {
-				after = d.Cursor
-				inode, seen := hardLinkedFiles[d.Inode.Ino]
-				if !seen {
-					inode = d.Inode
-				}
-				switch {
-				case inode.Type == meta.Dir:
-					todo = append(todo, inode.Ino)
-				case seen || inode.Nlink > 1:
-					inode.Nlink = max(inode.Nlink, 1) - 1
-					hardLinkedFiles[inode.Ino] = inode
-					continue
-				}
-				fn(inode, false)
-			}
-		}
-	}
-
-	// Files with several names come last: only now is it known whether all their names lie below top.
-	for _, ino := range slices.Sorted(maps.Keys(hardLinkedFiles)) {
-		fn(hardLinkedFiles[ino], hardLinkedFiles[ino].Nlink > 0)
-	}
-	return unlistedDirs, nil
 }
 
 // changeLayout changes the layout of a file or directory, but not its timestamps.

@@ -22,9 +22,9 @@ func (svc *FileAdminService) ApplyLayouts(ctx context.Context, path string) (adm
 		return admin.Conversion{}, err
 	}
 	files := []meta.Ino{} // nil would convert the whole drive
-	_, err = svc.walkBelow(ctx, top, func(i meta.Inode, _ bool) {
-		if i.Type == meta.File && i.Layout.IsStriped() {
-			files = append(files, i.Ino)
+	_, err = svc.walkFiles(ctx, top, func(file meta.Inode) {
+		if file.Layout.IsStriped() {
+			files = append(files, file.Ino)
 		}
 	})
 	if err != nil {

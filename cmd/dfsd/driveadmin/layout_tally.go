@@ -1,6 +1,7 @@
 package driveadmin
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -9,6 +10,9 @@ import (
 	"dfs/cluster/admin"
 	"dfs/fs/meta"
 )
+
+// sparedListMax limits the spared directories that a report names.
+const sparedListMax = 1000
 
 // layoutTally counts the files and directories whose layouts still differ from top after a conversion.
 type layoutTally struct {
@@ -43,10 +47,20 @@ func (t *layoutTally) add(typ meta.InodeType, l placement.Layout) {
 	}
 }
 
+// addSpared lists a subdirectory that keeps its safer layout l.
+func (t *layoutTally) addSpared(path string, l placement.Layout) {
+	if len(t.counts.Spared) == sparedListMax {
+		t.counts.MoreSpared++
+		return
+	}
+	t.counts.Spared = append(t.counts.Spared, admin.SparedDir{Path: admin.Path(path), Layout: l.String()})
+}
+
 func (t *layoutTally) report(unlistedDirs int) admin.UnchangedLayouts {
 	report := t.counts
 	report.Settings = strings.Join(slices.Sorted(maps.Keys(t.differing)), ",")
 	report.Unlisted = unlistedDirs
+	slices.SortFunc(report.Spared, func(a, b admin.SparedDir) int { return cmp.Compare(a.Path, b.Path) })
 	return report
 }
 

@@ -3,7 +3,10 @@ package node
 import (
 	"errors"
 	"fmt"
+	"path"
 	"path/filepath"
+	"reflect"
+	"strings"
 	"testing"
 
 	"dfs/cluster/admin"
@@ -51,6 +54,97 @@ func TestConvertTakesEachFileBelowTheDirectoryOnce(t *testing.T) {
 		if plan, err := a.PlanLayout(t.Context(), "/", "copies=2"); err != nil || plan.Files != files {
 			t.Errorf("the plan for %d files: %+v, %v", files, plan, err)
 		}
+	})
+}
+
+// createPaths creates directories, whose paths end with a slash, and empty files.
+func (peer *testPeer) createPaths(paths ...string) {
+	peer.t.Helper()
+	for _, p := range paths {
+		typ := meta.File
+		if strings.HasSuffix(p, "/") {
+			typ = meta.Dir
+		}
+		dir, name := path.Split(path.Clean(p))
+		must(peer.t, peer.applyOp(meta.Create{Dir: peer.inoAt(dir), Name: name, Type: typ, Mode: 0o755}))
+	}
+}
+
+func (peer *testPeer) inoAt(path string) meta.Ino {
+	peer.t.Helper()
+	stat, err := peer.Stat(peer.t.Context(), path)
+	must(peer.t, err)
+	return meta.Ino(stat.Ino)
+}
+
+func (peer *testPeer) mustSetLayout(path, text string) {
+	peer.t.Helper()
+	_, err := peer.SetLayout(peer.t.Context(), path, text)
+	must(peer.t, err)
+}
+
+// checkRedundancies compares the first setting of each path's layout, such as "copies=3".
+func (peer *testPeer) checkRedundancies(wantByPath map[string]string) {
+	peer.t.Helper()
+	for path, want := range wantByPath {
+		layout, err := peer.Layout(peer.t.Context(), path)
+		must(peer.t, err)
+		if got, _, _ := strings.Cut(layout.Text, ","); got != want {
+			peer.t.Errorf("%s has %s, want %s", path, got, want)
+		}
+	}
+}
+
+func TestConvertSparesSaferSubdirectoriesAndRaisesWeakerOnes(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
+		a := startPeer(t, filepath.Join(t.TempDir(), "a"))
+		a.createPaths("/top/", "/top/safer/", "/top/safer/weaker/", "/top/weaker/", "/top/weaker/safer/", "/top/equal/")
+		a.mustSetLayout("/top/safer/weaker", "copies=1")
+		a.mustSetLayout("/top/safer", "copies=3")
+		a.mustSetLayout("/top/weaker/safer", "ec=4+2")
+		a.mustSetLayout("/top/weaker", "copies=1")
+		a.mustSetLayout("/top/equal", "ec=2+1")
+		a.createPaths("/top/safer/f", "/top/safer/linked", "/top/safer/weaker/f", "/top/weaker/f", "/top/safer/sub/")
+		must(t, a.applyOp(meta.Link{Ino: a.inoAt("/top/safer/linked"), Dir: a.inoAt("/top"), Name: "linked"}))
+		a.mustSetLayout("/top", "copies=2")
+
+		doc, err := a.ConvertLayout(t.Context(), "/top")
+
+		want := admin.UnchangedLayouts{Linked: 1, Spared: []admin.SparedDir{
+			{Path: "/top/safer", Layout: "copies=3,policy=balanced,unit=4M"},
+			{Path: "/top/weaker/safer", Layout: "ec=4+2,policy=balanced,unit=4M"},
+		}}
+		if err != nil || !reflect.DeepEqual(doc.Unchanged, want) {
+			t.Errorf("got %+v (%v), want %+v", doc.Unchanged, err, want)
+		}
+		a.convertAndWait("/top") // it passes on the changes of the first one
+		a.checkRedundancies(map[string]string{
+			"/top/safer":          "copies=3",
+			"/top/safer/f":        "copies=3",
+			"/top/safer/sub":      "copies=3",
+			"/top/linked":         "copies=3",
+			"/top/weaker/safer":   "ec=4+2",
+			"/top/safer/weaker":   "copies=2",
+			"/top/safer/weaker/f": "copies=2",
+			"/top/weaker/f":       "copies=2",
+			"/top/equal":          "copies=2",
+		})
+	})
+}
+
+func TestConvertLowersSubdirectoriesThatWaitToInherit(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
+		a := startPeer(t, filepath.Join(t.TempDir(), "a"))
+		a.createPaths("/top/", "/top/a/", "/top/a/b/", "/top/a/b/f")
+		a.mustSetLayout("/top", "copies=1")
+		a.checkRedundancies(map[string]string{"/top/a": "copies=auto"})
+
+		doc, err := a.ConvertLayout(t.Context(), "/top")
+
+		if err != nil || len(doc.Unchanged.Spared) > 0 || doc.Files != 1 {
+			t.Errorf("got %+v (%v), want one file and nothing spared", doc, err)
+		}
+		a.checkRedundancies(map[string]string{"/top/a": "copies=1", "/top/a/b/f": "copies=1"})
 	})
 }
 
