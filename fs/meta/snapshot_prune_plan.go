@@ -332,16 +332,18 @@ func (sm *snapshotMembership) planMerge(
 	}
 	n, _, err := getInode(sm.state, s.ino)
 	if err == nil {
-		m.Layout, err = sm.shadowLayout(m.Into, s.file, n.Layout)
+		m.Layout, err = sm.shadowLayout(m.Into, s.file, n.Layout, presentLayout)
 	}
 	return m, m.Into != m.Number || m.Layout != n.Layout, err
 }
 
+func presentLayout(n *Inode) (placement.Layout, error) { return n.Layout, nil }
+
 // shadowLayout returns the layout that the shadow of a file should have. While the file has a name, that is the file's
 // layout. If the file is gone, and had the redundancy of its directory, the shadow follows the present redundancy of
-// the nearest surviving directory. Otherwise the result is current.
+// the nearest surviving directory. Otherwise the result is current. layoutOf gives the layouts of live inodes.
 func (sm *snapshotMembership) shadowLayout(
-	snapshot uint64, file Ino, current placement.Layout,
+	snapshot uint64, file Ino, current placement.Layout, layoutOf func(*Inode) (placement.Layout, error),
 ) (placement.Layout, error) {
 	var oldRedundancy placement.Redundancy
 	for ino, depth := file, 0; ino != 0 && depth < depthMax; depth++ {
@@ -354,9 +356,10 @@ func (sm *snapshotMembership) shadowLayout(
 		case err != nil:
 			return current, err
 		case n.Nlink > 0 && ino == file:
-			return n.Layout, nil
+			return layoutOf(&n)
 		case n.Nlink > 0:
-			return current.As(n.Layout.Redundancy()), nil
+			dirLayout, err := layoutOf(&n)
+			return current.As(dirLayout.Redundancy()), err
 		}
 		oldRedundancy = inSnapshot.Layout.Redundancy()
 		ino = inSnapshot.backlink.dir
