@@ -52,6 +52,8 @@ type LayoutPlan struct {
 	Space    float64 `json:"space"`    // bytes stored for each byte
 	Failures int     `json:"failures"` // number of present peers that may fail at once without loss of data
 	Repair   float64 `json:"repair"`   // bytes read to restore one lost byte
+
+	Replicas ReplicaSpace `json:"added_replicas,omitzero"` // set only for a higher replica count
 }
 
 func convertAction(q verbArgs) (auditedClusterChange, bool) {

@@ -153,16 +153,27 @@ inherit its layout.
 Existing files follow a new replica or shard count, except in subdirectories with a different one. Further replicas
 are made at once, and a lower count applies within 15 minutes. Data is erasure-coded once it has been unchanged for an
 hour. "dfsctl layout convert" skips these waits.
+
+If a higher replica count will not fit on the peers, the command asks on a terminal, and otherwise needs --yes.
 Only root and the peer's owner may ask for more replicas, shards or zones than the members provide.`,
 		Example: "  dfsctl layout set ~/dfs/photos copies=3,policy=least-stored\n" +
 			"  dfsctl layout set ~/dfs/build commit=writeback",
 		Args: cobra.MinimumNArgs(2),
 	}
+	yes := set.Flags().Bool("yes", false, "raise the replica count even if the replicas will not fit")
 	set.RunE = x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		layout := human.PlainLayout(args[1:]...)
+		warning, err := confirmReplicaSpace(c, client, path, layout, *yes)
+		if err != nil {
+			return err
+		}
 		doc, err := client.SetLayout(c.Context(), path, layout)
 		if err != nil {
 			return x.AddPathHint(c, client, args[0], err)
+		}
+
+		if warning != "" {
+			fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", cli.Printable(warning))
 		}
 		return x.printResult(c, doc, func(w io.Writer) {
 			printLayout(w, doc)

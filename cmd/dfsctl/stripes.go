@@ -23,7 +23,8 @@ func (x *app) layoutPlanCmd() *cobra.Command {
 		Use:   "plan DIR LAYOUT",
 		Short: "preview the effects of a layout",
 		Long: `Compare the space that the files in DIR use now with what they would use under LAYOUT. Also show how
-many peers may fail at once, and how much must be read to rebuild a lost peer's data.`,
+many peers may fail at once, and how much must be read to rebuild a lost peer's data. For a higher replica
+count, warn if the additional replicas will not fit.`,
 		Example: "  dfsctl layout plan ~/dfs/photos ec=4+2",
 		Args:    cobra.MinimumNArgs(2),
 	}
@@ -51,6 +52,9 @@ func printLayoutPlan(w io.Writer, p admin.LayoutPlan) {
 	}
 	fmt.Fprintf(w, "repair\t%s must be read for each byte of a lost peer\n",
 		cli.Count(int(math.Round(p.Repair)), "byte"))
+	if p.Replicas.Warning != "" {
+		fmt.Fprintf(w, "warning: %s\n", p.Replicas.Warning)
+	}
 }
 
 // convertPollInterval is the time between two requests for the progress of a conversion.

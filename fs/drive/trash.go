@@ -28,10 +28,15 @@ func (s *MetaStore) SpaceWithoutTrash(members cluster.View, w placement.Layout) 
 
 // shownSpace is like SpaceWithoutTrash, but shows a removal at once, before the peers report it.
 func (s *MetaStore) shownSpace(ctx context.Context, members cluster.View, w placement.Layout) placement.DriveSpace {
+	return placement.SpaceOf(s.WithReclaimableAsFree(ctx, members), w)
+}
+
+// WithReclaimableAsFree returns the members as if the trash had given way and all removals had been carried out.
+func (s *MetaStore) WithReclaimableAsFree(ctx context.Context, members cluster.View) cluster.View {
 	v := s.FullView(0)
 	defer v.Close()
 	members, _ = s.Forecast.Members(members, v)
-	return placement.SpaceOf(s.TrashSize.UpToDate(ctx, v).AsFree(members, v), w)
+	return s.TrashSize.UpToDate(ctx, v).AsFree(members, v)
 }
 
 // deletionsWillMakeRoom reports whether deletions are under way, after which the members have room for a write.

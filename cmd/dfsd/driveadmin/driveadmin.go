@@ -21,6 +21,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/blockstore/pool"
 	"dfs/cluster/identity"
 	"dfs/cluster/member"
 	"dfs/cluster/people"
@@ -45,6 +46,7 @@ type FileAdminService struct {
 	Machine  *state.Machine
 	Roster   *roster.Roster
 	Net      *peer.Net
+	Pool     *pool.Pool
 	Upkeep   *upkeep.StoreMaintainer
 	Rewrites *rewrite.Jobs
 	Session  *statelog.Session

@@ -91,12 +91,7 @@ func (svc *FileAdminService) PlanLayout(ctx context.Context, path, text string) 
 		return admin.LayoutPlan{}, err
 	}
 
-	commit, text := cutWriteBack(text)
-	rule, text, err := trash.CutRule(top.Ino, text)
-	layout := top.Layout
-	if err == nil && (rule == nil || text != "") {
-		layout, err = layout.With(text)
-	}
+	layout, commit, err := plannedLayout(top, text)
 	if err != nil {
 		return admin.LayoutPlan{}, err
 	}
@@ -111,6 +106,10 @@ func (svc *FileAdminService) PlanLayout(ctx context.Context, path, text string) 
 	plan.Layout = svc.describeLayout(layout)
 	if commit == admin.CommitWriteBack {
 		svc.describeWriteBack(&plan.Layout)
+	}
+
+	if plan.Replicas, err = svc.replicaSpace(ctx, top, layout); err != nil {
+		return plan, err
 	}
 
 	var files []meta.Ino
@@ -140,6 +139,17 @@ func (svc *FileAdminService) PlanLayout(ctx context.Context, path, text string) 
 
 	plan.Then = int64(plan.Space * float64(plan.Bytes))
 	return plan, nil
+}
+
+// plannedLayout returns the layout that the settings in text would give dir, and the value of their setting "commit".
+func plannedLayout(dir meta.Inode, text string) (_ placement.Layout, commit string, _ error) {
+	commit, text = cutWriteBack(text)
+	rule, text, err := trash.CutRule(dir.Ino, text)
+	if err != nil || (rule != nil && text == "") {
+		return dir.Layout, commit, err
+	}
+	layout, err := dir.Layout.With(text)
+	return layout, commit, err
 }
 
 // fileUsage returns the number of a file's data bytes without holes, and the disk space of its replicas and its part of

@@ -8,7 +8,9 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
+	"dfs/blockstore"
 	"dfs/cluster/admin"
 	"dfs/fs/meta"
 	"dfs/net/fault"
@@ -156,6 +158,45 @@ func TestOnlyAdminsConvertFiles(t *testing.T) {
 		b := startPeer(t, filepath.Join(dir, "b"), a.withRoleToken("user"))
 		if doc, err := b.ConvertLayout(t.Context(), "/"); !errors.Is(err, fault.Permission) {
 			t.Errorf("%+v, %v", doc, err)
+		}
+	})
+}
+
+func TestReplicaSpaceCountsOnlyFilesThatFollow(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
+		dir := t.TempDir()
+		a := startPeer(t, filepath.Join(dir, "a"))
+		startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
+		a.createPaths("/top/", "/top/follows/", "/top/own/")
+		a.mustSetLayout("/top/own", "copies=1")
+		moveInto := func(dir string, blocks int) {
+			ino := a.writeFile("f", testBlocks(blocks))
+			must(t, a.applyOp(meta.Rename{OldDir: meta.Root, OldName: "f", NewDir: a.inoAt(dir), NewName: "f"}))
+			must(t, a.applyOp(meta.Link{Ino: ino, Dir: a.inoAt(dir), Name: "link"}))
+		}
+		moveInto("/top", 10)
+		moveInto("/top/follows", 20)
+		moveInto("/top/own", 40)
+		startPeer(t, filepath.Join(dir, "c"), a.withNewToken())
+		a.waitUntil("all files have two replicas", a.isDurable)
+		time.Sleep(10 * time.Second) // for the reports of free space, on the fake clock
+
+		raise := admin.ReplicaSpace{Fits: admin.FitsYes, NeededBytes: 30 * blockstore.Size}
+		for text, want := range map[string]admin.ReplicaSpace{
+			"copies=3": raise,
+			"copies=2": {},
+			"copies=1": {},
+			"ec=4+2":   {},
+			"trash=1d": {},
+		} {
+			if got, err := a.ReplicaSpace(t.Context(), "/top", text); err != nil || got != want {
+				t.Errorf("%s: got %+v (%v), want %+v", text, got, err, want)
+			}
+		}
+
+		a.mustSetLayout("/top", "ec=2+1") // the files have yet to follow it
+		if plan, err := a.PlanLayout(t.Context(), "/top", "copies=3"); err != nil || plan.Replicas != raise {
+			t.Errorf("after another change: got %+v (%v), want %+v", plan.Replicas, err, raise)
 		}
 	})
 }

@@ -47,6 +47,7 @@ func (n *Node) openAdmin() (err error) {
 		Machine:     n.store.Machine,
 		Roster:      n.roster,
 		Net:         n.net,
+		Pool:        n.pool,
 		Upkeep:      n.upkeep,
 		Session:     &n.session,
 		Flushes:     n.SnapshotService.Flushes,
