@@ -240,6 +240,7 @@ const (
 	// Level28 is the level of the next release.
 	//   - The state records the events about full quotas: state.SetQuotaAlarm.
 	//   - A directory can be exempt from later write-back rules above it: meta.WriteBackOff.
+	//   - Admins ask who keeps a mount busy: driveadmin.KindMountLoad. Only the two peers need this level.
 	Level28 uint32 = 28
 
 	Floor  = Cooperation // the level of the last release, and the lowest at which this program serves

@@ -25,7 +25,7 @@ import (
 
 const (
 	topRefreshInterval = 2 * time.Second  // between two pictures
-	topRequestTimeout  = 10 * time.Second // for the status, and again for the tasks
+	topRequestTimeout  = 10 * time.Second // for the status, and again for the tasks and for the mounts
 )
 
 // topReport is what top shows.
@@ -35,6 +35,9 @@ type topReport struct {
 	Work   control.RunQueue `json:"work"`
 	Tasks  []topTask        `json:"tasks"`                // that run, the longest first
 	NoWork string           `json:"work_error,omitempty"` // why Work and Tasks are unknown
+
+	admin.MountLoads
+	NoMounts string `json:"mounts_error,omitempty"` // why Mounts is unknown
 }
 
 type topTask struct {
@@ -51,9 +54,15 @@ type topTask struct {
 func (x *app) topCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "top",
-		Short: "show load, disk usage and running tasks",
-		Long: `Show each peer's load and disk usage, and the running tasks, every two seconds until Ctrl-C. With
---json or without a terminal, print them once.`,
+		Short: "show load, running tasks, and the busiest users and programs",
+		Long: `Show each peer's load and disk usage, the running tasks, and the busiest users and programs of each
+mount, every two seconds until Ctrl-C. With --json or without a terminal, print them once.
+
+The mounts count operations and bytes only while top runs, so the first output takes a second. Calls that the kernel
+answers from its cache are not counted. Tasks appear by ID.
+
+You see your own programs. Root and the daemon's user see those of all users. An admin peer shows the mounts of all
+machines, and any other peer only its own.`,
 		Args: cobra.NoArgs,
 	}
 
@@ -94,6 +103,12 @@ func fetchTopReport(c *cobra.Command, client *admin.Client) (doc topReport, err 
 		return doc, err
 	}
 
+	doc.MountLoads, err = fetchMountLoads(c, client)
+	if err != nil { // the daemon may be older than this program
+		doc.Mounts = []admin.MountLoad{}
+		doc.NoMounts = fault.Text(err)
+	}
+
 	var tasks control.Tasks
 	doc.Work, tasks, err = fetchRunQueue(c)
 	if err != nil { // the drive works without a control plane
@@ -107,6 +122,12 @@ func fetchTopReport(c *cobra.Command, client *admin.Client) (doc topReport, err 
 	}
 	slices.SortStableFunc(doc.Tasks, func(a, b topTask) int { return cmp.Compare(b.Running, a.Running) })
 	return doc, nil
+}
+
+func fetchMountLoads(c *cobra.Command, client *admin.Client) (admin.MountLoads, error) {
+	ctx, cancel := context.WithTimeout(c.Context(), topRequestTimeout)
+	defer cancel()
+	return client.MountLoads(ctx)
 }
 
 // fetchRunQueue asks the control plane for its queue, and for the tasks if any run.
@@ -159,11 +180,20 @@ func printTop(w io.Writer, doc topReport) {
 			fullPercent, strings.Repeat("|", min(fullPercent, 100)/10), tasks, busyCPUs, memory)
 	}
 
-	if len(doc.Tasks) == 0 {
+	printTopTasks(w, doc.Tasks)
+	if doc.NoMounts != "" {
+		fmt.Fprintf(w, "\nbusiest users and programs: unknown (%s)\n", doc.NoMounts)
+	} else {
+		printMountLoads(w, doc.MountLoads)
+	}
+}
+
+func printTopTasks(w io.Writer, tasks []topTask) {
+	if len(tasks) == 0 {
 		return
 	}
 	fmt.Fprintln(w, "\nTASK\tPROGRAM\tMACHINE\tOWNER\tTIME\tEXPECTED")
-	for _, t := range doc.Tasks[:min(len(doc.Tasks), 20)] {
+	for _, t := range tasks[:min(len(tasks), 20)] {
 		expected := "-"
 		if t.Expected > 0 {
 			expected = wholeSeconds(t.Expected).String()
@@ -171,7 +201,7 @@ func printTop(w io.Writer, doc topReport) {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%v\t%s\n", t.ID, cli.Printable(cmp.Or(t.Label, t.Name)), t.Peer,
 			cmp.Or(t.Login, t.Owner), wholeSeconds(t.Running), expected)
 	}
-	if more := len(doc.Tasks) - 20; more > 0 {
+	if more := len(tasks) - 20; more > 0 {
 		fmt.Fprintf(w, "and %d more\n", more)
 	}
 }

@@ -135,4 +135,5 @@ func (s *Service) Register(mux *http.ServeMux) {
 		part.registerRoutes(mux)
 	}
 	s.registerLimits(mux)
+	s.registerTaskProcesses(mux)
 }

@@ -37,7 +37,7 @@ type attemptLog struct {
 	*logBuffer
 	attempt *Process
 	file    *LogFile
-	writer  *Process // nil before startLogWriter
+	writer  *Process // nil before startLogWriter, which sets it under attempt.mu
 
 	opened     chan struct{} // closed when the file is open
 	openedOnce sync.Once
@@ -116,7 +116,9 @@ func (r *Runner) startLogWriter(log *attemptLog) {
 		ProgramEnvironment: ProgramEnvironment{Binds: []Bind{log.file.Drive}, As: p.job.As, Umask: p.job.Umask},
 	})
 	writer.awaitRetry = log.awaitRetry
+	p.mu.Lock()
 	log.writer = writer
+	p.mu.Unlock()
 
 	go func() {
 		out := r.runInWorker(writer, protocol.LogWriter).Outcome

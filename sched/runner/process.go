@@ -155,6 +155,26 @@ func (p *Process) PIDs() []uint32 {
 	return pids
 }
 
+// CurrentPIDs returns those of PIDs that work for the attempt now. The others may work for other attempts.
+func (p *Process) CurrentPIDs() (pids []uint32) {
+	var writers []*Process
+	p.mu.Lock()
+	if p.procs != nil {
+		pids = append(pids, p.pids[len(p.pids)-1])
+	}
+	for _, log := range slices.Compact([]*attemptLog{p.stdout.log, p.stderr.log}) {
+		if log != nil && log.writer != nil {
+			writers = append(writers, log.writer)
+		}
+	}
+	p.mu.Unlock()
+
+	for _, writer := range writers {
+		pids = append(pids, writer.CurrentPIDs()...)
+	}
+	return pids
+}
+
 // Kill ends the attempt and returns when none of its processes is left. This takes less than a second, unless a process
 // is stuck in a system call.
 func (p *Process) Kill() {

@@ -115,6 +115,8 @@ type MissingRuntimeReporter interface {
 type PIDReporter interface {
 	// PIDs returns the children of this process that have worked for the attempt. Call PIDs after Wait.
 	PIDs() []uint32
+	// CurrentPIDs returns those that work for it now. It may be called at any time.
+	CurrentPIDs() []uint32
 }
 
 // FileLossReporter is a Process that fails if its program leaves files that are lost with the attempt.

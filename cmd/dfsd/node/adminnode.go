@@ -28,6 +28,7 @@ type adminAPIFacade struct {
 	*driveadmin.CachePinService
 	*driveadmin.UserAccountExchange
 	*driveadmin.SentAlertExchange
+	*driveadmin.MountLoadReporter
 	*transfer.FileService
 }
 

@@ -144,6 +144,8 @@ func (n *Node) servePeerRequests() {
 	n.net.Serve(driveadmin.KindClock, driveadmin.KindClock, n.Clocks.ServeClock)
 	n.net.Serve(driveadmin.KindLogins, driveadmin.KindLogins, n.ServeLogins)
 	n.net.Serve(driveadmin.KindReceipts, driveadmin.KindReceipts, roster.Guarded(roles.RequireAdmin, n.ServeReceipts))
+	n.net.Serve(driveadmin.KindMountLoad, driveadmin.KindMountLoad,
+		roster.Guarded(roles.RequireAdmin, n.ServeMountLoad))
 	n.net.Serve(driveadmin.KindUsers, driveadmin.KindUsers, n.ServeUsers)
 	n.net.Serve(driveadmin.KindWriters, driveadmin.KindWriters, n.ServeWriters)
 	n.net.Serve(planehost.KindLocalDo, planehost.KindLocalDo, roster.Guarded(roles.RequireWriter, n.plane.ServeLocal))

@@ -121,6 +121,14 @@ func (n *Node) openAdmin() (err error) {
 		Data:     n.data.Path,
 		Receipts: n.cfg.Receipts,
 	}
+	n.MountLoadReporter = &driveadmin.MountLoadReporter{
+		Roster:   n.roster,
+		Net:      n.net,
+		IDs:      n.cfg.IDs,
+		Register: n.FileAdminService.Register,
+		Sample:   n.mounted.SampleLoad,
+		TaskIDs:  n.plane.TasksByProcess,
+	}
 	n.FileService = transfer.New(n.mounted)
 	n.mounted.FindPerson = n.findPerson
 

@@ -35,6 +35,13 @@ func (p *SidecarBackend) LogWriteBack(ctx context.Context, age time.Duration, pr
 	return p.Mount.LogWriteBack(ctx, age, processes)
 }
 
+// TasksByProcess returns the IDs of this machine's running tasks, by the sidecar's children that work for them.
+func (p *SidecarBackend) TasksByProcess(ctx context.Context) (map[uint32]uint64, error) {
+	var answer link.TaskProcesses
+	err := p.sidecar.Ask(ctx, link.TaskProcessesVerb, struct{}{}, &answer)
+	return answer.TaskByProcess, err
+}
+
 type clientProcessKey struct{}
 
 // withClientProcess adds the process at the other end of a connection to the context of its requests.

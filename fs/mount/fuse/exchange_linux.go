@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs/ledger"
 	"dfs/fs/meta"
+	"dfs/fs/mount/load"
 )
 
 // Codes of requests in the kernel's protocol.
@@ -46,6 +47,8 @@ const (
 	opFallocate   = 43
 	opReaddirPlus = 44
 	opRename2     = 45
+
+	opCopyFileRange = 47
 )
 
 const (
@@ -163,7 +166,7 @@ func (r *requestBuffer) replyBytes() int {
 }
 
 // answer has protocol carry out the request, and writes the reply. Some kinds of requests get none.
-func (r *requestBuffer) answer(device int, protocol *fuse.ProtocolServer) (err error) {
+func (r *requestBuffer) answer(device int, protocol *fuse.ProtocolServer, meter *load.Meter) (err error) {
 	out := r.smallOut[:]
 	if need := r.replyBytes(); need > mediumBytes {
 		b := largeBuffers.Get().(*[largeBytes]byte)
@@ -175,6 +178,7 @@ func (r *requestBuffer) answer(device int, protocol *fuse.ProtocolServer) (err e
 		out = b[:]
 	}
 
+	uid := requestAs[fuse.InHeader](r).Uid
 	r.aliasRoot()
 	n, st := protocol.HandleRequest([][]byte{r.request}, [][]byte{out})
 	if !st.Ok() { // without a reply, the program would wait for ever
@@ -185,6 +189,10 @@ func (r *requestBuffer) answer(device int, protocol *fuse.ProtocolServer) (err e
 			Unique: requestAs[fuse.InHeader](r).Unique,
 		}
 		n = int(h.Length)
+	}
+
+	if meter.IsOn() {
+		r.recordLoad(meter, uid, out[:n])
 	}
 
 	var borrowed *borrowedReadBytes

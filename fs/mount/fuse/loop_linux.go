@@ -12,6 +12,7 @@ import (
 
 	"dfs/fs/ledger"
 	"dfs/fs/mount"
+	"dfs/fs/mount/load"
 )
 
 // requestLoop reads the requests of a mount and writes the replies. go-fuse decodes and encodes them.
@@ -26,6 +27,7 @@ type requestLoop struct {
 	isCutOff       atomic.Bool   // by cutOff
 	pauseGate      atomic.Pointer[workerPauseGate]
 	ledger         *ledger.Ledger
+	load           *load.Meter
 
 	intercept func(*requestBuffer) (reply []byte) // answers in place of protocol, or returns nil
 
@@ -120,7 +122,7 @@ func (l *requestLoop) answer(req *requestBuffer) error {
 	}
 
 	req.appendRecord = noteAppend(l.ledger, req)
-	err := req.answer(l.device, l.protocol)
+	err := req.answer(l.device, l.protocol, l.load)
 	l.ledger.Remove(req.appendRecord) // not deferred, because a panic must leave the record
 	return err
 }

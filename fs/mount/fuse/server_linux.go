@@ -19,6 +19,7 @@ import (
 	"dfs/fs/mount"
 	"dfs/fs/mount/echo"
 	"dfs/fs/mount/guard"
+	"dfs/fs/mount/load"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
 )
@@ -35,6 +36,7 @@ type Server struct {
 	opts           Options
 	raw            *rawFS
 	loop           *requestLoop
+	load           *load.Meter
 	notifier       kernelNotifier
 	protocolMinor  uint32 // of the kernel's protocol
 	readsClone     bool   // the loop reads a clone of the device
@@ -138,6 +140,7 @@ func newServer(point string, device int, fs *vfs.FS, opts Options) *Server {
 	}
 
 	s.notifier.device, _ = s.deviceFile.SyscallConn() // fails only for a nil file
+	s.load = load.NewMeter(s.labelOf)
 	s.raw.ids = opts.IDs
 	s.raw.allFilesOld = opts.OldFiles
 	s.raw.isSquashed = opts.Squash
@@ -188,6 +191,7 @@ func (s *Server) openLoop() error {
 	ended := sync.OnceFunc(func() { close(s.raw.disconnected) })
 	s.loop = newRequestLoop(device, fuse.NewProtocolServer(handler, s.mountOptions()), s.opts.Log, ended)
 	s.loop.intercept = s.intercept
+	s.loop.load = s.load
 	return nil
 }
 

@@ -29,6 +29,14 @@ type MountWatcher interface {
 	LogWriteBack(ctx context.Context, age time.Duration, processes []uint32) error
 }
 
+// TaskProcessesVerb is the request by which the daemon asks its sidecar for TaskProcesses.
+const TaskProcessesVerb = "task/processes"
+
+// TaskProcesses tells the daemon for which tasks the callers of its mount work.
+type TaskProcesses struct {
+	TaskByProcess map[uint32]uint64 `json:"task_by_process"` // the IDs of tasks, by the PIDs of the sidecar's children
+}
+
 const (
 	mountPath     = "/mount"
 	writeBackPath = "/writeback"
