@@ -115,3 +115,24 @@ func TestTopShowsTasksByID(t *testing.T) {
 	wantWritersInTop(root, "peer-1 0 "+id)
 	root.run("cd /; dfsctl top --data "+p.Data, 0, "task "+id)
 }
+
+func TestTopWorksBesideTheLastRelease(t *testing.T) {
+	harness.NeedFUSE(t)
+	harness.Parallel(t)
+	c := harness.Start(t, 2, harness.Options{ProgramsDir: harness.LastRelease().Programs(t)})
+	old, updated := c.Peer(1), c.Peer(2)
+	c.Update(updated)
+
+	for p, want := range map[*harness.Peer]string{
+		updated: "on peer-1 are unknown: its version of dfs does not count them",
+		old:     "busiest users and programs: unknown",
+	} {
+		eventually(t, "top explains the missing rows", func() error {
+			out, err := exec.Command(harness.Program("dfsctl"), "top", "--data", p.Data).CombinedOutput()
+			if err != nil || !strings.Contains(string(out), want) {
+				return fmt.Errorf("on %s: %v, want %q in:\n%s", p.Name(), err, want, out)
+			}
+			return nil
+		})
+	}
+}
