@@ -14,7 +14,7 @@ import (
 // unsentAfter is the time after which status mentions a file. Most files wait only until their program closes them.
 const unsentAfter = time.Hour
 
-// SyncedFoldersStatus has the synced folders of the user who runs dfsctl status.
+// SyncedFoldersStatus has the synced folders of the user who runs dfsctl status, also through sudo.
 type SyncedFoldersStatus struct {
 	Folders []syncer.FolderStatus `json:"synced_folders,omitempty"`
 	Problem string                `json:"synced_folders_problem,omitempty"` // for people: why some are not listed

@@ -60,22 +60,6 @@ func DrivePathOf(local string) string {
 	return ""
 }
 
-// ReadOverview returns the state of this user's folders.
-func ReadOverview(ctx context.Context) (overview SyncedFoldersStatus) {
-	store, err := syncer.UserStore()
-	if err != nil { // without a home there are none
-		return overview
-	}
-	folders, err := store.Folders()
-	if err != nil && !errors.Is(err, fs.ErrPermission) { // after su, HOME may be that of another user
-		overview.Problem = err.Error()
-	}
-	for _, f := range folders {
-		overview.Folders = append(overview.Folders, store.Report(ctx, f))
-	}
-	return overview
-}
-
 // findFolder returns the folder that has dir as one of its sides.
 func (c syncCommandContext) findFolder(dir string) (syncer.FolderConfig, error) {
 	folders, readErr := c.store.Folders()

@@ -34,7 +34,7 @@ type FolderStore struct {
 
 // UserStore returns the store of this user, which need not exist.
 func UserStore() (FolderStore, error) {
-	for _, dir := range []string{os.Getenv("XDG_STATE_HOME"), filepath.Join(os.Getenv("HOME"), ".local", "state")} {
+	for _, dir := range []string{os.Getenv("XDG_STATE_HOME"), StoreInHome(os.Getenv("HOME")).StateHome} {
 		if filepath.IsAbs(dir) {
 			return FolderStore{dir}, nil
 		}
@@ -42,6 +42,9 @@ func UserStore() (FolderStore, error) {
 	return FolderStore{}, cli.Hint(fault.New("sync", fault.NotExist, "this user has no home directory"),
 		"set HOME or XDG_STATE_HOME")
 }
+
+// StoreInHome returns the store of a user with that home directory, if the user does not set XDG_STATE_HOME.
+func StoreInHome(home string) FolderStore { return FolderStore{filepath.Join(home, ".local", "state")} }
 
 // Dir returns the directory with the store's files.
 func (s FolderStore) Dir() string { return filepath.Join(s.StateHome, "dfs", "sync") }

@@ -1,0 +1,56 @@
+package synccmd
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"dfs/cluster/people/nss"
+	"dfs/cmd/internal/copying/syncer"
+)
+
+// ReadOverview returns the state of this user's folders. Under sudo, it adds those of the user who called sudo.
+func ReadOverview(ctx context.Context) SyncedFoldersStatus {
+	return readOverview(ctx, sudoUserHome())
+}
+
+// sudoUserHome returns the home directory of the user for whom sudo runs this process as root, or "".
+func sudoUserHome() string {
+	name := os.Getenv("SUDO_USER")
+	if name == "" || os.Geteuid() != 0 {
+		return ""
+	}
+	account, err := nss.Lookup(name)
+	if err != nil {
+		return ""
+	}
+	return account.HomeDir
+}
+
+// readOverview returns the state of the folders of this user, and of the user with otherHome, which may be "".
+func readOverview(ctx context.Context, otherHome string) (overview SyncedFoldersStatus) {
+	var stores []syncer.FolderStore
+	if store, err := syncer.UserStore(); err == nil { // without a home there are no folders
+		stores = append(stores, store)
+	}
+	if filepath.IsAbs(otherHome) {
+		stores = append(stores, syncer.StoreInHome(otherHome))
+	}
+
+	for _, store := range stores {
+		folders, err := store.Folders()
+		if err != nil && !errors.Is(err, fs.ErrPermission) { // after su, HOME may be that of another user
+			overview.Problem = err.Error()
+		}
+		for _, f := range folders {
+			// With sudo -E, both stores are the same.
+			if !slices.ContainsFunc(overview.Folders, func(s syncer.FolderStatus) bool { return s.ID == f.ID }) {
+				overview.Folders = append(overview.Folders, store.Report(ctx, f))
+			}
+		}
+	}
+	return overview
+}
