@@ -19,7 +19,7 @@ const (
 // BackupStatus is the part of a backup that every user may see. It names no file and no repository.
 type BackupStatus struct {
 	ID           string     `json:"id"`
-	Peer         string     `json:"peer"` // name of the peer that makes it
+	Peer         string     `json:"peer"` // name of the peer that makes it; the text also says if it is removed
 	State        string     `json:"state"`
 	EverySeconds float64    `json:"every_seconds"`         // 0: there is no schedule
 	LastGood     *time.Time `json:"last_good,omitempty"`   // time of the files in the last complete run

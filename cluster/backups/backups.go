@@ -69,7 +69,7 @@ func ID(peer, dir, repository string) string {
 
 func idText(id state.BackupID) string { return hex.EncodeToString(id[:]) }
 
-func (reg *PlanRegistry) records() (records []state.Backup, err error) {
+func (reg *PlanRegistry) records() (records []state.StoredBackup, err error) {
 	err = reg.Facts(func(v state.View) (err error) {
 		records, err = v.Backups()
 		return err
@@ -77,19 +77,19 @@ func (reg *PlanRegistry) records() (records []state.Backup, err error) {
 	return records, err
 }
 
-func (reg *PlanRegistry) findRecord(id string) (state.Backup, error) {
+func (reg *PlanRegistry) findRecord(id string) (state.StoredBackup, error) {
 	records, err := reg.records()
 	if err != nil {
-		return state.Backup{}, err
+		return state.StoredBackup{}, err
 	}
-	if i := slices.IndexFunc(records, func(b state.Backup) bool { return idText(b.ID) == id }); i >= 0 {
+	if i := slices.IndexFunc(records, func(b state.StoredBackup) bool { return idText(b.ID) == id }); i >= 0 {
 		return records[i], nil
 	}
-	return state.Backup{}, fault.Advise(fault.New("backup", fault.NotExist, "%q", id), "dfsctl backup list")
+	return state.StoredBackup{}, fault.Advise(fault.New("backup", fault.NotExist, "%q", id), "dfsctl backup list")
 }
 
 // ownRecord is findRecord for the backups that this peer makes.
-func (reg *PlanRegistry) ownRecord(id string) (state.Backup, error) {
+func (reg *PlanRegistry) ownRecord(id string) (state.StoredBackup, error) {
 	b, err := reg.findRecord(id)
 	if err == nil && b.Peer != reg.Self {
 		err = fault.New("backup", fault.Refused, "another peer makes %s", id)
@@ -104,11 +104,14 @@ func (reg *PlanRegistry) propose(ctx context.Context, c state.BackupUpdateKind, 
 	return err
 }
 
-func (reg *PlanRegistry) describe(b state.Backup, now time.Time) admin.Backup {
-	peer := b.Peer.Short()
+func (reg *PlanRegistry) describe(b state.StoredBackup, now time.Time) admin.Backup {
+	peer := "a removed peer" // before level.Level28, a removal kept no name
 	m, isMember := reg.Member(b.Peer)
-	if isMember {
+	switch {
+	case isMember:
 		peer = m.Name
+	case b.RemovedPeer != "":
+		peer = b.RemovedPeer + " (removed)" // a new member may have the same name
 	}
 
 	var rules admin.BackupRules
@@ -116,7 +119,7 @@ func (reg *PlanRegistry) describe(b state.Backup, now time.Time) admin.Backup {
 		rules = reg.Secrets.rules(idText(b.ID))
 	}
 	doc := admin.Backup{
-		BackupStatus: statusOf(b, rules, peer, now),
+		BackupStatus: statusOf(b.Backup, rules, peer, now),
 		Path:         admin.Path(b.Dir),
 		Repository:   admin.Path(b.Repository),
 		Here:         b.Peer == reg.Self,
@@ -146,6 +149,17 @@ func (reg *PlanRegistry) Backups(context.Context) (admin.Backups, error) {
 		doc.Backups = append(doc.Backups, reg.describe(b, time.Now()))
 	}
 	return doc, err
+}
+
+// BackupsOf returns the backups that a peer makes or has made. It is empty while this peer has no state.
+func (reg *PlanRegistry) BackupsOf(peer cluster.PeerID) (list []admin.Backup) {
+	records, _ := reg.records()
+	for _, b := range records {
+		if b.Peer == peer {
+			list = append(list, reg.describe(b, time.Now()))
+		}
+	}
+	return list
 }
 
 // BackupStatus returns what every user may know of the backups. It is empty while this peer has no state.
@@ -202,8 +216,8 @@ func (reg *PlanRegistry) SetBackup(ctx context.Context, plan admin.BackupPlan) (
 	if err != nil {
 		return doc, err
 	}
-	b, err = reg.findRecord(id)
-	return reg.describe(b, time.Now()), err
+	stored, err := reg.findRecord(id)
+	return reg.describe(stored, time.Now()), err
 }
 
 // BackupAccess implements admin.BackupHandler.
@@ -330,7 +344,7 @@ func (reg *PlanRegistry) Jobs() []job.Job {
 func (reg *PlanRegistry) reportOverdue(ctx context.Context, now time.Time) error {
 	records, err := reg.records()
 	for _, b := range records {
-		if b.Reminded || !isOverdue(b, now) {
+		if b.Reminded || !isOverdue(b.Backup, now) {
 			continue
 		}
 		switch err := reg.propose(ctx, state.BackupReminded, state.Backup{ID: b.ID, Good: b.Good}); {
@@ -357,7 +371,8 @@ func (reg *PlanRegistry) eraseUnusedSecrets(ctx context.Context) error {
 	}
 	records, err := reg.records()
 	for _, id := range ids {
-		if err == nil && !slices.ContainsFunc(records, func(b state.Backup) bool { return idText(b.ID) == id }) {
+		hasID := func(b state.StoredBackup) bool { return idText(b.ID) == id }
+		if err == nil && !slices.ContainsFunc(records, hasID) {
 			err = job.Count(ctx, reg.Secrets.erase(id))
 		}
 	}

@@ -330,6 +330,10 @@ func (a *clusterOpApplier) removeMember(f RemoveMember) error {
 		}
 	}
 
+	if err := a.keepNameInBackups(m); err != nil {
+		return err
+	}
+
 	// The removed peer knows the newest data key.
 	if err := a.markDataKeyDue(); err != nil {
 		return err

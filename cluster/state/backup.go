@@ -38,6 +38,12 @@ type Backup struct {
 	Reminded bool // an event has said that the next complete run is overdue
 }
 
+// StoredBackup is a Backup as the state keeps it.
+type StoredBackup struct {
+	Backup
+	RemovedPeer string // since level.Level28: the name that Peer had, once it is removed
+}
+
 // BackupUpdateKind is the kind of a SetBackup. The numbers are in logs: append only.
 type BackupUpdateKind uint8
 
@@ -76,6 +82,37 @@ func (b *Backup) fields(f *wire.FieldCodec) {
 	wire.Bools(f, &b.Reminded)
 }
 
+func (b *StoredBackup) fields(f *wire.FieldCodec) {
+	b.Backup.fields(f)
+	if f.More(b.RemovedPeer != "") {
+		wire.ClippedString(f, &b.RemovedPeer, textMax)
+	}
+}
+
+// keepNameInBackups writes the name of a member that is being removed into the records of its backups.
+func (a *clusterOpApplier) keepNameInBackups(m cluster.Member) error {
+	v := View{r: a.tx}
+	current, err := v.Level()
+	if err != nil || current < level.Level28 {
+		return err
+	}
+	backups, err := v.Backups()
+	if err != nil {
+		return err
+	}
+
+	for _, b := range backups {
+		if b.Peer != m.ID {
+			continue
+		}
+		b.RemovedPeer = m.Name
+		if err := a.tx.Set(backupKey(b.ID), wire.AppendFields(nil, b.fields)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (a *clusterOpApplier) setBackup(f SetBackup) error {
 	b, known, err := View{r: a.tx}.Backup(f.ID)
 	switch {
@@ -91,7 +128,7 @@ func (a *clusterOpApplier) setBackup(f SetBackup) error {
 		if len(backups) >= BackupsMax {
 			return fault.New("backup", fault.Quota, "the cluster has %d backups", len(backups))
 		}
-		b = Backup{ID: f.ID, Peer: f.Peer, Dir: f.Dir, Repository: f.Repository}
+		b.Backup = Backup{ID: f.ID, Peer: f.Peer, Dir: f.Dir, Repository: f.Repository}
 	}
 
 	switch f.Change {
@@ -131,20 +168,20 @@ func (a *clusterOpApplier) setBackup(f SetBackup) error {
 }
 
 // Backup returns the record of one backup.
-func (v View) Backup(id BackupID) (b Backup, known bool, err error) {
+func (v View) Backup(id BackupID) (b StoredBackup, known bool, err error) {
 	raw, known, err := v.r.Get(backupKey(id))
 	if err != nil || !known {
-		return Backup{}, false, err
+		return StoredBackup{}, false, err
 	}
 	err = wire.ReadFields(raw, b.fields)
 	return b, err == nil, wrapCorrupt("backup", err)
 }
 
 // Backups returns the records of all backups, ordered by id.
-func (v View) Backups() (backups []Backup, err error) {
+func (v View) Backups() (backups []StoredBackup, err error) {
 	var decodeErr error
 	err = v.r.Scan(backupPrefix, nil, func(_, raw []byte) bool {
-		var b Backup
+		var b StoredBackup
 		decodeErr = wrapCorrupt("backup", wire.ReadFields(raw, b.fields))
 		backups = append(backups, b)
 		return decodeErr == nil
