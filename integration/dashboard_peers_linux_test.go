@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"dfs/cluster/admin"
 	"dfs/integration/browser"
 	"dfs/integration/harness"
 )
@@ -72,6 +73,34 @@ func TestDashboardRetiresPeers(t *testing.T) {
 	if got, err := os.ReadFile(c.Peer(1).Path("kept")); err != nil || string(got) != content {
 		t.Errorf("read %d bytes, want the %d that were written: %v", len(got), len(content), err)
 	}
+	for _, e := range b.Errors() {
+		t.Error(e)
+	}
+}
+
+func TestDashboardShowsTasksAndBackupsOfRetiringPeer(t *testing.T) {
+	harness.NeedFUSE(t)
+	harness.Parallel(t)
+	b := browser.Open(t)
+	c := harness.Start(t, 2, harness.Options{Copies: 1})
+	p, retiring := c.Peer(1), c.Peer(2)
+	backup, err := retiring.Admin.SetBackup(t.Context(), admin.BackupPlan{Path: "/", Repository: "/mnt/usb"})
+	must(t, err)
+	task := startGatedTask(t, p, retiring)
+	mustCtl(t, p, "peer", "drain", retiring.Name())
+
+	b.Navigate(openPage(t, "dashboard", "--data", p.Data)())
+	b.Wait("the drive", showsTextJS("2 peers"))
+	b.Eval("location.hash = '#/machines/peer-2'", nil)
+	b.Wait("the task", showsTextJS("peer-2 still runs tasks that cannot restart elsewhere: "+task.id))
+	b.Wait("that it cannot be removed", "!"+labelledButtonJS("Remove for good"))
+
+	task.finish(t)
+	b.Wait("the end of the drain", retirementJS("peer-2 is empty"))
+	b.Eval("window.confirm = text => { window.asked = text; return false }", nil)
+	b.Click(labelledButtonJS("Remove for good"), 1)
+	b.Wait("the warnings", fmt.Sprintf("window.asked?.includes('output of its tasks') && asked.includes(%q)",
+		"Its backup "+backup.ID+" stops"))
 	for _, e := range b.Errors() {
 		t.Error(e)
 	}

@@ -38,7 +38,7 @@ type verbArgs struct {
 	Role    *PeerRole      `json:"role,omitempty"`
 	Yes     bool           `json:"yes,omitempty"` // for accept, evict, recover, rejoin, encrypt and fit-layouts
 	Act     *Act           `json:"act,omitempty"`
-	Timeout time.Duration  `json:"timeout_ns,omitempty"` // for wait and unmet-layouts; 0: for ever
+	Timeout time.Duration  `json:"timeout_ns,omitempty"` // for wait, leave and unmet-layouts; 0: for ever
 
 	Disk     DiskAsk         `json:"disk,omitzero"`
 	Share    ShareAsk        `json:"share,omitzero"`

@@ -26,6 +26,8 @@ type Drain struct {
 	TooFewPeers bool        `json:"too_few_peers,omitempty"`
 	BlockedBy   []UnmetFile `json:"blocked_by,omitempty"` // some files of that data that the caller may see
 
+	SparedTasks []SparedTask `json:"spared_tasks,omitempty"` // the member is not empty until they have ended
+
 	// of a member that leaves, once its data is copied
 	Verification *cluster.Verification `json:"verification,omitempty"`
 

@@ -2,6 +2,9 @@ package admin
 
 import (
 	"context"
+	"errors"
+	"strings"
+	"time"
 
 	"dfs/net/fault"
 )
@@ -35,6 +38,9 @@ type Removal struct {
 	Survivors []string `json:"survivors,omitempty"` // names of other absent members that may have the lost extents
 
 	Tokens []Token `json:"tokens,omitempty"` // after RemoveAsk.Now: the tokens with which it could join again
+
+	SparedTasks []SparedTask `json:"spared_tasks,omitempty"` // ran there, and the request did not wait for them
+	Backups     []Backup     `json:"backups,omitempty"`      // the member made them
 }
 
 // PeerInfo holds all known facts about one member.
@@ -62,6 +68,8 @@ type PeerInfo struct {
 	CopiesWithout int `json:"copies_without"` // the copies that the other members can hold now
 
 	BlockedBy []UnmetFile `json:"blocked_by,omitempty"` // of a draining peer, as in Drain
+
+	SparedTasks []SparedTask `json:"spared_tasks,omitempty"` // a drain or removal waits for them
 }
 
 // MemberHandler describes and removes members.
@@ -70,10 +78,11 @@ type MemberHandler interface {
 	// fault.NotExist.
 	PeerInfo(ctx context.Context, peer string) (PeerInfo, error)
 	// RemovePeer ends another member's membership. A dead member is removed immediately. Any other member is removed
-	// after all its data is copied and its vote given to another. RemovePeer returns fault.Refused when data would be
-	// lost or the member is present.
+	// after its spared tasks have ended, all its data is copied and its vote given to another. RemovePeer returns
+	// fault.Refused when data would be lost or the member is present.
 	RemovePeer(ctx context.Context, ask RemoveAsk) (Removal, error)
-	// Leave ends this peer's membership. It returns fault.Refused when that would lose data.
+	// Leave ends this peer's membership after its spared tasks. It returns fault.Refused when that would lose data, or
+	// when ctx has ended and the peer stays a member.
 	Leave(ctx context.Context) error
 }
 
@@ -124,9 +133,29 @@ var leaveVerb = registerVerb(verbSpec[MemberHandler, noReply]{
 	action: func(verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "leave", ownerAllowed: true, isFinal: true}, true
 	},
-	answer: func(h MemberHandler, r verbCall) (noReply, error) { return nil, h.Leave(r.ctx) },
+	answer: func(h MemberHandler, r verbCall) (noReply, error) { return nil, leaveWithin(r.ctx, h, r.Timeout) },
 })
 
-func (c *Client) Leave(ctx context.Context) error {
-	return leaveVerb.send(ctx, c, verbArgs{}, nil)
+// leaveWithin applies the timeout in the daemon, so that the answer comes when the outcome is known.
+func leaveWithin(ctx context.Context, h MemberHandler, timeout time.Duration) error {
+	if timeout <= 0 {
+		return h.Leave(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+
+	err := h.Leave(ctx)
+	if ctx.Err() == nil || !errors.Is(err, fault.Refused) {
+		return err
+	}
+	cause := strings.TrimPrefix(fault.Text(err), "leave: ")
+	timedOut := fault.New("leave", fault.Timeout, "the time is up, and this peer stays a member: %s", cause)
+	return fault.Advise(timedOut, "%s", fault.NextStep(err))
+}
+
+func (c *Client) Leave(ctx context.Context) error { return c.LeaveWithin(ctx, 0) }
+
+// LeaveWithin is like Leave, but gives up with fault.Timeout after timeout. 0 means no limit.
+func (c *Client) LeaveWithin(ctx context.Context, timeout time.Duration) error {
+	return leaveVerb.send(ctx, c, verbArgs{Timeout: timeout}, nil)
 }

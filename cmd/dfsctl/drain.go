@@ -59,7 +59,7 @@ func (x *app) peerDrainCmd() *cobra.Command {
 
 The peer receives no new data or tasks. Its data is copied to other peers, verified and then deleted, while all files
 stay readable and its mount keeps working. Its running tasks get SIGTERM and restart on other peers.
-Tasks with --at-most-once finish on the peer instead, and --wait does not wait for them.
+Tasks with --at-most-once finish on the peer instead; --wait names them and waits for them.
 
 The command returns at once. Run it again to see how much is left, or use --wait; "peer undrain PEER" cancels it.
 While too few other peers can take the replicas, the data stays, new files lack a replica, and --wait fails.`,
@@ -68,7 +68,7 @@ While too few other peers can take the replicas, the data stays, new files lack 
 		ValidArgsFunction: x.completePeerNames,
 	}
 
-	wait := c.Flags().Bool("wait", false, "show progress until the peer is empty")
+	wait := c.Flags().Bool("wait", false, "show progress until the peer is empty and runs no --at-most-once task")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: forever)")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -96,12 +96,13 @@ While too few other peers can take the replicas, the data stays, new files lack 
 	return c
 }
 
-// followDrain waits until the peer of drain is empty. Every few seconds it prints how much is left.
+// followDrain waits until the peer of drain is empty. It prints how much is left, and the tasks that still run there.
 func followDrain(
 	ctx context.Context, client *admin.Client, drain admin.Drain, timeout time.Duration, w io.Writer,
 ) (admin.Drain, error) {
 	began := time.Now()
 	lastProgress := time.Now()
+	var namedTasks []admin.SparedTask
 	for p := range polls(ctx, drainPollInterval, 0) { // the timeout counts only after a poll, and cancels none
 		if !p.isFirst {
 			next, err := client.DrainPeer(ctx, admin.Drain{Peer: drain.Peer, Look: true})
@@ -114,22 +115,34 @@ func followDrain(
 			drain = next
 		}
 
-		if time.Since(lastProgress) >= drainStallAfter {
+		holdsData := drain.HeldExtents > 0
+		if len(drain.SparedTasks) > 0 && !slices.Equal(drain.SparedTasks, namedTasks) {
+			namedTasks = drain.SparedTasks
+			fmt.Fprintln(w, cli.TaskWaitLine(drain))
+		}
+		if holdsData && time.Since(lastProgress) >= drainStallAfter {
 			lastProgress = time.Now()
 			fmt.Fprintln(w, "no progress: the other peers may be too few, full or offline; see dfsctl status")
 		}
-		p.report(w, fmt.Sprintf("%s to be copied from %s%s; %s to be verified", cluster.FormatBytes(drain.CopyBytes),
-			drain.Peer, formatTimeLeft(drain.SecondsLeft), cluster.FormatBytes(drain.HeldBytes)))
+		if holdsData {
+			p.report(w, fmt.Sprintf("%s to be copied from %s%s; %s to be verified",
+				cluster.FormatBytes(drain.CopyBytes), drain.Peer, formatTimeLeft(drain.SecondsLeft),
+				cluster.FormatBytes(drain.HeldBytes)))
+		}
 
 		switch {
-		case drain.HeldExtents == 0 || drain.State != "draining":
+		case (!holdsData && len(drain.SparedTasks) == 0) || drain.State != "draining":
 			return drain, nil
-		case drain.TooFewPeers:
+		case holdsData && drain.TooFewPeers:
 			cause, next := explainBlockedDrain(ctx, client, drain)
 			return drain, cli.Hint(fault.New("peer drain", fault.Refused, "%s", cause), "%s", next)
 		case timeout > 0 && time.Since(began) >= timeout:
-			return drain, cli.Hint(fault.New("peer drain", fault.Timeout, "%s still holds %s", drain.Peer,
-				cluster.FormatBytes(drain.HeldBytes)), "dfsctl status; draining goes on")
+			left := drain.Peer + " still holds " + cluster.FormatBytes(drain.HeldBytes)
+			if !holdsData {
+				left = admin.StillRunsText(drain.Peer, drain.SparedTasks)
+			}
+			return drain, cli.Hint(fault.New("peer drain", fault.Timeout, "%s", left),
+				"dfsctl status; draining goes on")
 		}
 	}
 	return drain, ctx.Err()
@@ -139,8 +152,14 @@ func printDrain(ctx context.Context, w io.Writer, client *admin.Client, d admin.
 	switch {
 	case d.State != "draining":
 		fmt.Fprintf(w, "%s is %s and takes data\n", d.Peer, admin.StateText(d.State))
-	case d.HeldExtents == 0:
+		return
+	case d.Undo:
+		fmt.Fprintf(w, "%s takes tasks again, but no data, because it runs with --no-store\n", d.Peer)
+		return
+	case d.HeldExtents == 0 && len(d.SparedTasks) == 0:
 		fmt.Fprintf(w, "%s is empty\n", d.Peer)
+	case d.HeldExtents == 0:
+		fmt.Fprintf(w, "%s holds no data\n", d.Peer)
 	case d.TooFewPeers:
 		cause, next := explainBlockedDrain(ctx, client, d)
 		fmt.Fprintf(w, "%s\nnext: %s\n", cause, next)
@@ -148,6 +167,9 @@ func printDrain(ctx context.Context, w io.Writer, client *admin.Client, d admin.
 		fmt.Fprintf(w, "%s is being emptied: it has %s, %s, of which %s are to be copied%s\n",
 			d.Peer, plural.Count(d.HeldExtents, "extent", "extents"), cluster.FormatBytes(d.HeldBytes),
 			cluster.FormatBytes(d.CopyBytes), formatTimeLeft(d.SecondsLeft))
+	}
+	if len(d.SparedTasks) > 0 {
+		fmt.Fprintln(w, admin.StillRunsText(d.Peer, d.SparedTasks))
 	}
 }
 

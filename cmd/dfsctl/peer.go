@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/plural"
 )
 
@@ -120,6 +122,10 @@ func printPeerInfo(ctx context.Context, w io.Writer, client *admin.Client, info 
 		fmt.Fprintf(w, "drain blocked by\t%s\n", path)
 	}
 
+	if len(info.SparedTasks) > 0 {
+		fmt.Fprintf(w, "at-most-once tasks\t%s\n", admin.NameTasks(info.SparedTasks))
+	}
+
 	if info.RTTNS > 0 {
 		fmt.Fprintf(w, "round trip\t%s\n", time.Duration(info.RTTNS).Round(time.Microsecond))
 	}
@@ -191,16 +197,17 @@ stores after a start. It refuses if some data may exist only on that member. Wit
 refuses, and that data is lost. If other storage members are offline, the refusal names them instead, because they may
 hold the data. --also-lost declares that they will not return either, but does not remove them.
 
-An online member needs --yes, and leaves as with "dfsd leave": its data is copied and verified, and another member
-takes its vote. Meanwhile its mount is read-only. Ctrl-C or --timeout cancels the removal, and --cancel cancels one
-that was interrupted.
+An online member needs --yes. If it runs --at-most-once tasks, it is first drained until they have ended. Then it
+leaves as with "dfsd leave": its mount turns read-only, its data is copied and verified, and another member takes its
+vote. Ctrl-C or --timeout cancels the removal, and --cancel cancels one that was interrupted.
 
 --now locks a member out within seconds without its cooperation, for example after a theft. Its vote moves, and it is
-then treated as offline: nothing is copied first, and its unsent data stays there. If the vote cannot move, or the
-member may hold a last replica, the command refuses, and the member stays; in the second case, add --force-lost to
-discard that data. Because a token is enough to join, the valid tokens are listed.
+then treated as offline: no task finishes and nothing is copied first, and its unsent data stays there. If the vote
+cannot move, or the member may hold a last replica, the command refuses, and the member stays; in the second case, add
+--force-lost to discard that data. Because a token is enough to join, the valid tokens are listed.
 
-A removed peer that returns learns of its removal, and can join again as a new peer.`,
+The member's backups stop, and the output of its tasks goes with it. A removed peer that returns learns of its
+removal, and can join again as a new peer.`,
 		Example:           "  dfsctl peer remove --dry-run attic",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: x.completePeerNames,
@@ -211,10 +218,10 @@ A removed peer that returns learns of its removal, and can join again as a new p
 	c.Flags().BoolVar(&req.Now, "now", false, "remove it within seconds, without waiting for it or for its data")
 	c.Flags().BoolVar(&req.ForceLost, "force-lost", false, "accept the loss of data that only this member has")
 	c.Flags().StringSliceVar(&req.AlsoLost, "also-lost", nil, "other offline members that will not return")
-	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "change nothing, and list the data that would be lost")
+	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "change nothing, and list the data, tasks and backups affected")
 	c.Flags().BoolVar(&req.Cancel, "cancel", false, "cancel a removal that was interrupted")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0",
-		"how long copying an online member's data may take (default, or 0: forever)")
+		"how long an online member's tasks and copying may take (default, or 0: forever)")
 
 	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		waitLimit, err := human.ParseDuration(*timeout)
@@ -240,6 +247,9 @@ A removed peer that returns learns of its removal, and can join again as a new p
 		if err != nil && req.Now && ctx.Err() != nil {
 			return cli.Hint(err, "%s is probably still a member; check with dfsctl status, and try again", req.Peer)
 		}
+		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			return explainRemovalTimeout(c.Context(), client, req.Peer, err)
+		}
 		if err != nil {
 			return locate.HintIfNotRunning(client, err)
 		}
@@ -248,6 +258,18 @@ A removed peer that returns learns of its removal, and can join again as a new p
 		return x.printResult(c, removal, func(w io.Writer) { printRemoval(w, req, removal) })
 	})
 	return c
+}
+
+// explainRemovalTimeout replaces err if tasks have kept a peer from being removed in time.
+func explainRemovalTimeout(ctx context.Context, client *admin.Client, peer string, err error) error {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	info, infoErr := client.PeerInfo(ctx, peer)
+	if infoErr != nil || len(info.SparedTasks) == 0 {
+		return err
+	}
+	return cli.Hint(fault.New("peer remove", fault.Timeout, "%s", admin.StillRunsText(info.Name, info.SparedTasks)),
+		"it stays a member; try again when they have ended, or end one with dfsctl task cancel ID")
 }
 
 func printRemoval(w io.Writer, req admin.RemoveAsk, r admin.Removal) {
@@ -277,6 +299,8 @@ func printRemoval(w io.Writer, req admin.RemoveAsk, r admin.Removal) {
 		}
 	}
 
+	printRemovedWork(w, req, r)
+
 	if !req.Now || !r.Removed {
 		return
 	}
@@ -290,6 +314,33 @@ func printRemoval(w io.Writer, req admin.RemoveAsk, r admin.Removal) {
 	}
 	fmt.Fprintln(w, "it could join again with one of these tokens; dfsctl token revoke ID prevents that")
 	printTokens(w, r.Tokens)
+}
+
+// printRemovedWork prints what a removal does to the tasks and backups of the peer.
+func printRemovedWork(w io.Writer, req admin.RemoveAsk, r admin.Removal) {
+	switch tasks := admin.NameTasks(r.SparedTasks); {
+	case tasks == "":
+	case r.Removed:
+		fmt.Fprintf(w, "these tasks ran there, and cannot restart elsewhere: %s\n", tasks)
+	case req.Now || r.State == "dead":
+		fmt.Fprintf(w, "these tasks would fail, because they cannot restart elsewhere: %s\n", tasks)
+	default:
+		fmt.Fprintln(w, admin.StillRunsText(r.Name, r.SparedTasks))
+	}
+	fmt.Fprintln(w, cli.TaskOutputNote(r.Name))
+
+	verb := "would stop"
+	if r.Removed {
+		verb = "has stopped"
+	}
+	for _, b := range r.Backups {
+		fmt.Fprintf(w, "its backup %s of %s to %s %s\n", b.ID, cli.Printable(string(b.Path)),
+			cli.Printable(string(b.Repository)), verb)
+	}
+	if len(r.Backups) > 0 {
+		fmt.Fprintln(w, "continue a backup on another machine with dfsd setup or dfsctl backup run, "+
+			"or end it with dfsctl backup remove ID")
+	}
 }
 
 // completePeerNames completes the names of members.

@@ -12,6 +12,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/cli/human"
 	"dfs/cmd/internal/host/peerconf"
 	"dfs/cmd/internal/host/peerdir"
 	"dfs/cmd/internal/host/pidlock"
@@ -24,18 +25,21 @@ func leaveCommand() *cobra.Command {
 		Short: "remove this peer from its cluster, and stop it",
 		Long: `Remove the running peer from its cluster and stop it, after copying its data to other peers.
 
-The other peers verify all their replicas of that data and repair bad ones. Meanwhile the drive is read-only on this
-machine, and the command shows the progress until the peer has stopped. If leaving would lose data, or nothing could be
-copied for a minute, the peer stays a member and the drive becomes writable again. The data directory is kept: delete
-it, or use --put-aside, before this machine joins again.
+The command first names this machine's running --at-most-once tasks, and waits for them; other tasks restart
+elsewhere. The output of its tasks leaves with the machine.
+
+The other peers verify all their replicas of the data and repair bad ones. Meanwhile the drive is read-only on this
+machine, and the command shows the progress until the peer has stopped. If leaving would lose data, nothing could be
+copied for a minute, or --timeout expires, the peer stays a member and the drive becomes writable again. The data
+directory is kept: delete it, or use --put-aside, before this machine joins again.
 
 The command asks for confirmation, listing all reasons, if fewer replicas would remain than the layouts require, a
 scheduled backup would stop, or other peers reach each other only through this one. Without a terminal, it then needs
 --yes.
 
-Use --put-aside if the other machines are lost or have removed this one. It needs none of them and deletes nothing: it
-stops the peer, moves its data and settings to old-drives/ in the data directory, and lists the files that were never
-sent. "dfsd salvage" copies them out. The machine can then join another drive.`,
+Use --put-aside if the other machines are lost or have removed this one. It needs none of them, waits for no task and
+deletes nothing: it stops the peer, moves its data and settings to old-drives/ in the data directory, and lists the
+files that were never sent. "dfsd salvage" copies them out. The machine can then join another drive.`,
 		Args: cobra.NoArgs,
 	}
 
@@ -43,8 +47,14 @@ sent. "dfsd salvage" copies them out. The machine can then join another drive.`,
 	yes := c.Flags().Bool("yes", false,
 		"accept fewer replicas, a stopped backup and disconnected peers; confirm --put-aside")
 	aside := c.Flags().Bool("put-aside", false, "leave without the other peers, and keep this machine's data")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0",
+		"how long tasks and copying may take (default, or 0: forever)")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
+		waitLimit, err := human.ParseDuration(*timeout)
+		if err != nil {
+			return err
+		}
 		dataDir, err := peerconf.ExistingData(c.Flags(), os.LookupEnv)
 		if err != nil {
 			return err
@@ -71,9 +81,10 @@ sent. "dfsd salvage" copies them out. The machine can then join another drive.`,
 			err = confirmLeave(c, dataDir, costs)
 		}
 		if err == nil {
+			printLeaveNotes(c.ErrOrStderr(), status)
 			err = cli.WithProgress(c.Context(), c.ErrOrStderr(),
 				func(ctx context.Context) string { return cli.LeavingLine(ctx, client, status.Self.ID) },
-				func() error { return client.Leave(c.Context()) })
+				func() error { return client.LeaveWithin(c.Context(), waitLimit) })
 		}
 		if !status.Self.Ready {
 			err = withPutAsideHint(err, dataDir)

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -40,6 +41,21 @@ func costsOfLeaving(ctx context.Context, client *admin.Client, status admin.Stat
 			"and may be disconnected from each other without it; let a machine join that all of them can reach")
 	}
 	return costs, err
+}
+
+// printLeaveNotes prints the consequences of leaving that need no confirmation.
+func printLeaveNotes(w io.Writer, status admin.Status) {
+	if len(status.Peers) == 1 { // the daemon refuses
+		return
+	}
+
+	fmt.Fprintf(w, "note: %s\n", cli.TaskOutputNote(status.Self.Name))
+	for _, b := range status.Backups {
+		if b.Peer == status.Self.Name && b.EverySeconds == 0 {
+			fmt.Fprintf(w, "note: this machine made backup %s, which has no schedule; "+
+				"repeat it on another machine, with dfsctl backup run\n", b.ID)
+		}
+	}
 }
 
 // dependentsOfRelay names the peers between which this one relays now, if one of them cannot be dialled from here:

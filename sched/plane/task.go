@@ -469,6 +469,10 @@ func (s *Spec) WorksOnDrive() bool { return s.Dir+s.Out != "" || len(s.Reads) > 
 // HasTerminal reports whether a task has a terminal. Such a task mostly waits for keystrokes, so it takes no CPU slot.
 func (s *Spec) HasTerminal() bool { return s.Columns > 0 }
 
+// IsSparedByDrain reports whether a drain lets the task's program finish, because no other attempt may follow. A task
+// that reads input may never end, so it is not spared.
+func (s *Spec) IsSparedByDrain() bool { return s.Once && !s.Fed && !s.HasTerminal() }
+
 // onlyPeer returns the only peer that may run t, "" if any may.
 func (t *Task) onlyPeer() string {
 	if t.Private != "" {

@@ -307,7 +307,7 @@ func (w *Worker) markLaunched(a *localAttempt, job *Job) bool {
 		a.name = "confidential"
 	}
 	a.outage = newAttemptOutageState(job, w.clock())
-	a.atMostOnce = t.Once && !t.Fed && !t.HasTerminal() // a task that reads input may never end
+	a.atMostOnce = t.IsSparedByDrain()
 	a.repeatable = !t.Once
 	a.mayBeLost = !t.Once && t.Lost+1 < plane.LostMax
 	w.setDeadlineLocked()

@@ -8,6 +8,7 @@
 //	UserAccountExchange     compares the users and groups of the peers
 //	QuotaMonitor            raises events about full quotas
 //	MountLoadReporter       tells which users and programs keep the mounts busy
+//	RetirementService       lets drains and removals wait for tasks
 //	AdminAuditLogger        records administrative acts
 //
 // Requests about the trash, versions and snapshots go to the package history below this one, and those about members

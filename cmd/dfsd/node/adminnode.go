@@ -30,6 +30,8 @@ type adminAPIFacade struct {
 	*driveadmin.SentAlertExchange
 	*driveadmin.MountLoadReporter
 	*transfer.FileService
+
+	retirement *driveadmin.RetirementService // its methods hide those of the parts that it wraps
 }
 
 var _ admin.ManagedPeer = (*Node)(nil)
@@ -48,6 +50,24 @@ func (n *Node) Unmount(ctx context.Context) error { return n.mounted.Unmount(ctx
 // Events implements admin.IntegrityHandler.
 func (n *Node) Events(_ context.Context, after uint64) (admin.Events, error) {
 	return n.events.Since(after), nil
+}
+
+// PeerInfo implements admin.MemberHandler.
+func (n *Node) PeerInfo(ctx context.Context, peer string) (admin.PeerInfo, error) {
+	return n.retirement.PeerInfo(ctx, peer)
+}
+
+// RemovePeer implements admin.MemberHandler.
+func (n *Node) RemovePeer(ctx context.Context, req admin.RemoveAsk) (admin.Removal, error) {
+	return n.retirement.RemovePeer(ctx, req)
+}
+
+// Leave implements admin.MemberHandler.
+func (n *Node) Leave(ctx context.Context) error { return n.retirement.Leave(ctx) }
+
+// DrainPeer implements admin.DrainHandler.
+func (n *Node) DrainPeer(ctx context.Context, req admin.Drain) (admin.Drain, error) {
+	return n.retirement.DrainPeer(ctx, req)
 }
 
 // Recover implements admin.RecoveryHandler.

@@ -79,6 +79,24 @@ func TestDrainCompletesWhileAnotherPeerIsDead(t *testing.T) {
 	})
 }
 
+// Only the state Draining keeps tasks away from a peer.
+func TestDrainMarksPeerThatStoresNothing(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
+		dir := t.TempDir()
+		server := startPeer(t, filepath.Join(dir, "server"))
+		worker := startPeer(t, filepath.Join(dir, "worker"), server.withNewToken(),
+			func(c *Config) { c.NoStore = true })
+
+		_, err := server.DrainPeer(t.Context(), admin.Drain{Peer: "worker"})
+		must(t, err)
+		worker.waitUntil("it is drained", func() bool { return worker.stateOf(worker) == cluster.Draining })
+
+		_, err = server.DrainPeer(t.Context(), admin.Drain{Peer: "worker", Undo: true})
+		must(t, err)
+		worker.waitUntil("it is in use again", func() bool { return worker.stateOf(worker) == cluster.Alive })
+	})
+}
+
 func TestDrainOfOnlyPeerIsRefused(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a := startPeer(t, filepath.Join(t.TempDir(), "a"))

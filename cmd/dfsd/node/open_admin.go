@@ -164,5 +164,12 @@ func (n *Node) openAdmin() (err error) {
 		Logins:       n.UserAccountExchange,
 		RefreshHints: cyclicDependencyProxy{n}.refreshPresence,
 	}
+	n.retirement = &driveadmin.RetirementService{
+		Members:     n.Membership,
+		Maintenance: n.MaintenanceService,
+		Status:      n.ClusterStatusReporter,
+		Backups:     n.PlanRegistry,
+		Tasks:       n.plane,
+	}
 	return nil
 }

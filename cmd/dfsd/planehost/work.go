@@ -63,7 +63,7 @@ func (p *SidecarBackend) workerReports() (reports []plane.Report) {
 			work = p.Worker.Work()
 			work.Busy = gossiped
 		}
-		if m.State == cluster.Draining {
+		if m.State == cluster.Draining || m.State == cluster.Lost { // tasks would fail on a leaving peer's mount
 			work.Room = 0
 		}
 		if m.Role != cluster.Admin {

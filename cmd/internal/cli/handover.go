@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,7 +13,10 @@ import (
 	"dfs/net/cluster"
 )
 
-const progressLineInterval = 3 * time.Second // time between two lines of WithProgress
+const (
+	progressLineInterval = 3 * time.Second // time between two lines of WithProgress
+	repeatLineInterval   = time.Minute     // if the line has not changed
+)
 
 // WithProgress runs work. Meanwhile it regularly prints the result of line, unless that is empty.
 func WithProgress(ctx context.Context, w io.Writer, line func(context.Context) string, work func() error) error {
@@ -21,10 +25,16 @@ func WithProgress(ctx context.Context, w io.Writer, line func(context.Context) s
 	defer printer.Wait()
 	defer cancel()
 	printer.Go(func() {
+		var lastText string
+		var lastPrinted time.Time
 		for clock.Sleep(ctx, progressLineInterval) {
-			if text := line(ctx); text != "" && ctx.Err() == nil {
-				fmt.Fprintln(w, text)
+			text := line(ctx)
+			if text == "" || ctx.Err() != nil || (text == lastText && time.Since(lastPrinted) < repeatLineInterval) {
+				continue
 			}
+			fmt.Fprintln(w, text)
+			lastText = text
+			lastPrinted = time.Now()
 		}
 	})
 	return work()
@@ -38,9 +48,13 @@ func LeavingLine(ctx context.Context, client *admin.Client, peer string) string 
 	}
 
 	drain, err := client.DrainPeer(ctx, admin.Drain{Peer: peer, Look: true})
+	isOffline := func(p admin.PeerStatus) bool { return p.Name == drain.Peer && (p.Away || p.State == "dead") }
 	switch {
 	case err != nil:
 		return ""
+	case drain.State != cluster.Lost.String() && len(drain.SparedTasks) > 0 &&
+		!slices.ContainsFunc(status.Peers, isOffline):
+		return TaskWaitLine(drain)
 	case drain.State != cluster.Lost.String():
 		return "waiting for the other peers"
 	case drain.Verification != nil && !drain.Verification.Done:
@@ -59,6 +73,16 @@ func LeavingLine(ctx context.Context, client *admin.Client, peer string) string 
 		}
 	}
 	return line
+}
+
+// TaskWaitLine names the tasks for which a drain or removal waits.
+func TaskWaitLine(drain admin.Drain) string {
+	return "waiting, because " + admin.StillRunsText(drain.Peer, drain.SparedTasks) + "; dfsctl task cancel ID ends one"
+}
+
+// TaskOutputNote says what a removal does to the output of a peer's tasks.
+func TaskOutputNote(peer string) string {
+	return "the output of tasks that ran on " + peer + " goes with it, unless --log wrote it to the drive"
 }
 
 // WarnOfDamage prints a warning if some blocks are known to be bad in all copies. They do not prevent a removal.

@@ -102,7 +102,7 @@ const joining = (peers, redraw) =>
 
 // A peer with --no-store gives its data away without being asked.
 const drains = p => p.state === 'draining' || p.no_store
-const isEmpty = info => drains(info) && !info.held_extents
+const isEmpty = info => drains(info) && !info.held_extents && !info.spared_tasks
 
 // A path that is not UTF-8 comes in base64.
 const pathText = path => (path.bytes ? atob(path.bytes) : path)
@@ -127,6 +127,19 @@ const blockers = (files, mount = '') =>
       )
   )
 
+// sparedTasks lists the running tasks for which a drain and a removal wait.
+const sparedTasks = info =>
+  h(
+    'p',
+    { class: 'warn long', id: 'spared' },
+    `${info.name} still runs tasks that cannot restart elsewhere: `,
+    info.spared_tasks.map((t, i) => [
+      i > 0 && ', ',
+      h('a', { href: '#/jobs/' + t.id }, t.id),
+      t.name && ` (${t.name})`
+    ])
+  )
+
 // retirement says how far a peer has been emptied, and names the next step. Info is the answer of peer info.
 function retirement(info, self) {
   const say = (colour, ...text) => h('p', { class: colour, role: 'status', id: 'retirement' }, text)
@@ -135,6 +148,7 @@ function retirement(info, self) {
     return [say('good', `${info.name} is empty. It serves this page, so remove it in a terminal:`), line('dfsd leave')]
   }
   if (isEmpty(info)) return say('good', `${info.name} is empty. It can be removed.`)
+  if (!info.held_extents) return say(null, `${info.name} holds no data. It is empty when its tasks have ended.`)
   if (info.copies_without < info.copies_wanted) {
     const cause = `${info.name} keeps ${held}, because the other peers are too few for the copies. Add a peer.`
     return [say('warn', cause), info.blocked_by && blockers(info.blocked_by, self.mount)]
@@ -143,8 +157,21 @@ function retirement(info, self) {
   return say(null, `${info.name} is being drained. It still holds ${held}.`)
 }
 
+// lostWork says what a removal does to the tasks and backups of a peer.
+function lostWork(p, info, backups = []) {
+  const tasks = info?.spared_tasks?.map(t => t.id)
+  return [
+    tasks && `These tasks fail, because they cannot restart elsewhere: ${tasks.join(', ')}.`,
+    'The output of its tasks goes with it, unless --log wrote it to the drive.',
+    ...backups.filter(b => b.peer === p.name).map(b => `Its backup ${b.id} stops.`)
+  ]
+    .filter(Boolean)
+    .join(' ')
+}
+
 // removal is the button that ends a membership. Only an empty peer is removed while it runs.
-function removal(p, info) {
+function removal(p, info, backups) {
+  const work = lostWork(p, info, backups)
   const options = {
     class: 'danger',
     then: () => {
@@ -152,14 +179,14 @@ function removal(p, info) {
     }
   }
   if (gone(p)) {
-    const sure = `${p.name} ends its membership. Its copies are made from those of the others.`
+    const sure = `${p.name} ends its membership. Its copies are made from those of the others. ${work}`
     return act('Remove for good', ['peer', 'remove', p.name], { ...options, sure })
   }
-  const sure = `${p.name} ends its membership and loses its mount.`
+  const sure = `${p.name} ends its membership and loses its mount. ${work}`
   return info && isEmpty(info) && act('Remove for good', ['peer', 'remove', p.name, '--yes'], { ...options, sure })
 }
 
-const one = (p, self) =>
+const one = (p, { self, backups }) =>
   h(
     'section',
     { class: 'card', 'data-key': 'about', id: 'chosen' },
@@ -170,6 +197,7 @@ const one = (p, self) =>
       h('a', { href: '#/machines', 'aria-label': 'close the details' }, 'close')
     ),
     about?.doc && drains(about.doc) && retirement(about.doc, self),
+    about?.doc?.spared_tasks && drains(about.doc) && sparedTasks(about.doc),
     h(
       'div',
       { class: 'row lead' },
@@ -179,7 +207,7 @@ const one = (p, self) =>
       p.state === 'draining'
         ? act('Take data again', ['peer', 'undrain', p.name])
         : act('Empty it', ['peer', 'drain', p.name], { sure: `All data moves from ${p.name} to the other peers.` }),
-      p.id !== self.id && removal(p, about?.doc)
+      p.id !== self.id && removal(p, about?.doc, backups)
     ),
     about?.doc ? facts(about.doc) : h('p', { class: about ? 'bad' : 'faint' }, about?.err ?? 'One moment …'),
     same('peer info ' + p.name)
@@ -208,7 +236,7 @@ export default {
     return [
       h('h1', null, 'Peers'),
       updates(s, versions),
-      p && one(p, s.self),
+      p && one(p, s),
       h(
         'div',
         { class: 'cards' },
