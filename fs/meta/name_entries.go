@@ -69,6 +69,9 @@ func (a *opApplier) writeDirEntry(dir *loadedInode, e storedDentry, previous Ino
 	if err == nil {
 		err = a.fillVacancy(dir, e)
 	}
+	if err == nil {
+		err = a.markReplacingDir(n, dir, e.name, previous)
+	}
 	if err != nil {
 		return err
 	}
@@ -140,6 +143,9 @@ func (a *opApplier) dropName(n, dir *loadedInode, e TrashEntry) error {
 	}
 
 	a.touch(n)
+	if err := a.recordHeir(n, dir, e.Name, 0); err != nil {
+		return err
+	}
 	if n.Nlink > 0 {
 		tracked, err := a.hasLineage(n)
 		n.lineage.lostHardLink = tracked

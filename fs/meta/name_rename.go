@@ -172,6 +172,9 @@ func (a *opApplier) moveEntry(
 	if err := a.passIdentities(op, oldDir, newDir, oldEntry, newEntry, n, target); err != nil {
 		return err
 	}
+	if err := a.recordHeir(n, oldDir, oldEntry.name, newDir.Ino); err != nil {
+		return err
+	}
 
 	if err := a.removeDirEntry(oldDir, oldEntry, op.Time); err != nil {
 		return err
@@ -221,6 +224,12 @@ func (a *opApplier) exchangeEntries(
 	op Rename, oldDir, newDir *loadedInode, oldEntry, newEntry storedDentry, n, target *loadedInode,
 ) error {
 	if err := a.passIdentities(op, oldDir, newDir, oldEntry, newEntry, n, target); err != nil {
+		return err
+	}
+	if err := a.recordHeir(n, oldDir, oldEntry.name, newDir.Ino); err != nil {
+		return err
+	}
+	if err := a.recordHeir(target, newDir, newEntry.name, oldDir.Ino); err != nil {
 		return err
 	}
 

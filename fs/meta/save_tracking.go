@@ -22,10 +22,10 @@ type saveTracking struct {
 	documentID        Ino  // see Inode.Document; Nothing once a successor has taken it
 	successor         Ino  // the file that has taken the name from which this one was last moved
 	emptiedAt         Time // when a save last truncated the file
-	replacedAnother   bool // the file has taken the name of another file
+	replacedAnother   bool // the file has taken the name of another file; for directories see markReplacingDir
 	previousLongLived bool // the contents before the present ones had lasted for BriefLife
 
-	// Directories use only the following fields. They describe the last removal of a file that had lasted for
+	// Only directories use the following fields. They describe the last removal of a file that had lasted for
 	// BriefLife.
 	removedNameHash uint64 // the hash of the name
 	removedAt       Time
@@ -48,7 +48,9 @@ func (n *Inode) Document() Ino { return cmp.Or(n.saveTracking.documentID, n.Ino)
 func (n *Inode) ContentsBegan() Time { return cmp.Or(n.saveTracking.emptiedAt, n.Btime) }
 
 // EverReplaced reports whether n has taken the name of another file. Unlike HasReplaced, it stays true after a rename.
-func (n *Inode) EverReplaced() bool { return n.saveTracking.replacedAnother || n.HasReplaced() }
+func (n *Inode) EverReplaced() bool {
+	return n.Type != Dir && (n.saveTracking.replacedAnother || n.HasReplaced())
+}
 
 // FirstBirth returns the birth time of n, or 0 if n has replaced another file, whose age is unknown.
 func (n *Inode) FirstBirth() Time {

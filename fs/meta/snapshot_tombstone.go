@@ -11,7 +11,7 @@ import (
 
 // A file that was closed to a user must stay closed in snapshots after it is deleted. So while snapshots exist, an
 // inode that loses its last name leaves a tombstone, since level.Cooperation. snapshot_rights_recorded.go reads
-// tombstones, and snapshot_tombstone_prune.go drops them.
+// tombstones, snapshot_tombstone_paths.go adds the heirs of their paths, and snapshot_tombstone_prune.go drops them.
 //
 // A tombstone refers only to inodes that had a name when the reference was made. So the references form no cycle,
 // except through the outdated tombstone of an inode that was restored from the trash.
@@ -19,7 +19,7 @@ import (
 // tombstone is the record of an inode that has lost its last name.
 type tombstone struct {
 	typ InodeType
-	// lastStates begins with the state of the inode itself. The others are those of successors that were merged in.
+	// lastStates begins with the state of the inode itself. The others are those of merged successors, and of heirs.
 	lastStates []lastState
 	successors []Ino // the inodes that have replaced it, or have taken its name since
 	// vacancy is the hash of its last name while no other inode has taken that name, and otherwise 0.
@@ -44,9 +44,10 @@ const (
 
 // The third byte of a key under 'I' says what it holds; see state_keys.go.
 const (
-	tombstoneKind = 't'
-	referenceKind = 'r'
-	vacancyKind   = 'v'
+	tombstoneKind   = 't'
+	referenceKind   = 'r'
+	vacancyKind     = 'v'
+	predecessorKind = 'p'
 )
 
 func tombstonePrefix() []byte     { return append(keyPrefix('I'), tombstoneKind) }
@@ -202,6 +203,7 @@ func (a *opApplier) replaceTombstone(ino Ino, old, t *tombstone) (err error) {
 	if key := old.vacancyKey(); key != nil && !slices.Equal(key, t.vacancyKey()) {
 		err = cmp.Or(err, a.endVacancy(key, ino))
 	}
+	err = cmp.Or(err, a.indexDirSuccessors(ino, old, t))
 
 	a.history.bytesWritten += keyBytes * (2 + len(before) + len(after))
 	if t == nil {

@@ -142,7 +142,7 @@ func TestFilesDeletedBeforeTheLevelKeepTheirRule(t *testing.T) {
 
 	_, err := d.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Cooperation}))
 	d.must(err)
-	d.run("rm top/d/g; rm top/d/l; chmod 700 top/d; rmdir top/d")
+	d.run("rm top/d/g; rm top/d/l; rmdir top/d")
 
 	d.requireClosed(d.stat("top/.snapshots/s/d/f"), false)
 	d.requireClosed(d.stat("top/.snapshots/s/d/g"), true)

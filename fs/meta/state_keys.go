@@ -71,6 +71,7 @@ import (
 //	'I' 't' ino                  tombstone: last permissions, directory and successors (snapshot_tombstone.go)
 //	'I' 'r' target ino           nothing: the tombstone of ino refers to target
 //	'I' 'v' dir cursor           vacancy: the inode that was last deleted under a name that is still free
+//	'I' 'p' dir ino              nothing: the tombstone of ino has the directory dir as a successor
 //
 // The blocks of a shard that files name are counted once, under 's' with a peer of zeros.
 //
