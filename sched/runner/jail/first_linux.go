@@ -9,7 +9,8 @@ import (
 
 // This file is process 1 of a sandbox. That process is a fork of the spawner with a single thread, so the Go runtime
 // does not work in it. As between fork and exec in package syscall, its functions must not allocate, grow the stack,
-// store pointers in the heap, or call functions that may.
+// store pointers in the heap, or call functions that may. The linker limits the frames of a chain of such functions to
+// 800 bytes. To stay below that without optimizations too, the functions that lead to runSteps have few variables.
 
 // Descriptors of process 1, after the three standard ones. Further descriptors from the runner follow.
 const (
@@ -63,6 +64,7 @@ var pid1 struct {
 	syscallScriptHeader
 	stepsAddr, dataAddr uintptr // addresses of the script's parts
 
+	stepArgs        [6]uintptr // of the current step
 	hello           spawnResultMessage
 	report          exitReport
 	cloneArgs       [11]uint64 // struct clone_args
@@ -132,51 +134,6 @@ func sendHello(socket uintptr, errno unix.Errno) {
 	pid1.hello.errno = int32(errno)
 	rawSyscall(unix.SYS_SENDTO, socket, uintptr(unsafe.Pointer(&pid1.hello)), unsafe.Sizeof(pid1.hello),
 		unix.MSG_NOSIGNAL)
-}
-
-// spawn starts process 1 of a sandbox as a child of the runner, and returns only in the spawner. fds are the
-// descriptors of the request.
-//
-//go:nosplit
-//go:norace
-func spawn(req *spawnRequest, fds []int32) {
-	socket := uintptr(fds[0])
-	blocked := ^uint64(0)
-	rawSyscall(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&blocked)),
-		uintptr(unsafe.Pointer(&pid1.signalMask)), 8) // Go's handlers must not run in the child
-
-	pid := uintptr(0)
-	errno := unix.ENOSYS
-	fds = fds[1:]
-	if req.hasCgroup2 {
-		pid1.cloneArgs[0] = req.namespaces | unix.CLONE_PARENT | unix.CLONE_INTO_CGROUP
-		pid1.cloneArgs[10] = uint64(fds[0])
-		pid, errno = rawSyscall(unix.SYS_CLONE3, uintptr(unsafe.Pointer(&pid1.cloneArgs)),
-			unsafe.Sizeof(pid1.cloneArgs), 0, 0)
-		fds = fds[1:]
-	}
-
-	pid1.hello.inCgroup2 = errno == 0
-	if errno != 0 {
-		pid, errno = rawSyscall(unix.SYS_CLONE, uintptr(req.namespaces|unix.CLONE_PARENT), 0, 0, 0)
-	}
-
-	if errno != 0 {
-		sendHello(socket, errno)
-	} else if pid == 0 {
-		initProcess1(socket, fds)
-		loadScript()
-		runSteps(0)
-		if supervise() {
-			reportGroupEnd()
-		}
-		if currentRequest.namespaces == 0 {
-			killChildren(uintptr(*cellValue(pid1.childListFD)))
-		}
-		exit(0)
-	}
-
-	rawSyscall(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&pid1.signalMask)), 0, 8)
 }
 
 // initProcess1 joins the control groups of version 1, drops the descriptors and signal handlers of the spawner, and
@@ -274,55 +231,92 @@ func loadScript() {
 //
 //go:nosplit
 //go:norace
-//go:nocheckptr
 func runSteps(i uint32) {
-	for {
-		step := (*syscallStep)(pointerAt(pid1.stepsAddr + uintptr(i)*unsafe.Sizeof(syscallStep{})))
-		if step.nr == stopStep {
-			return
-		}
-
-		args := step.args
-		for n := range args {
-			if step.addressArgs>>n&1 != 0 {
-				args[n] += pid1.dataAddr
-			} else if step.cellArgs>>n&1 != 0 {
-				args[n] = uintptr(*cellValue(syscallResultSlot(args[n])))
-			}
-		}
-
-		result := uintptr(0)
-		errno := unix.Errno(args[0])
-		if step.nr != failStep {
-			result, _, errno = syscall.RawSyscall6(uintptr(step.nr), args[0], args[1], args[2], args[3], args[4],
-				args[5])
-		}
-
-		switch tolerated, code := &step.toleratedErrnos, uint8(errno); {
-		case errno == 0 && step.nr == unix.SYS_CLONE && result == 0:
-			i++
-		case errno == 0:
-			i = step.nextOnSuccess
-			if step.result != 0 {
-				*cellValue(step.result) = int32(result)
-			}
-		case errno == unix.EINTR: // the sandbox was frozen during the call, so repeat it
-		case tolerated[0] == anyError || tolerated[0] == code || tolerated[1] == code || tolerated[2] == code ||
-			tolerated[3] == code:
-			i = step.nextOnError
-		default:
-			if step.nr == unix.SYS_EXECVE {
-				file, _ := rawSyscall(unix.SYS_OPENAT, ^uintptr(-unix.AT_FDCWD-1), args[0],
-					unix.O_CLOEXEC|unix.O_NONBLOCK,
-					0)
-				fileHead := &pid1.report.fileHead
-				rawSyscall(unix.SYS_READ, file, uintptr(unsafe.Pointer(fileHead)), unsafe.Sizeof(*fileHead), 0)
-			}
-			pid1.report.step = i
-			pid1.report.errno = int32(errno)
+	for stepAt(i).nr != stopStep {
+		loadStepArgs(i)
+		result, errno := callStep(i)
+		next, ok := nextStep(i, result, errno)
+		if !ok {
+			noteFailedStep(i, errno)
 			sendReport()
 			exit(1)
 		}
+		i = next
+	}
+}
+
+//go:nosplit
+//go:norace
+//go:nocheckptr
+func stepAt(i uint32) *syscallStep {
+	return (*syscallStep)(pointerAt(pid1.stepsAddr + uintptr(i)*unsafe.Sizeof(syscallStep{})))
+}
+
+// loadStepArgs puts the arguments of step i into pid1.stepArgs, and resolves their addresses and cells.
+//
+//go:nosplit
+//go:norace
+func loadStepArgs(i uint32) {
+	step := stepAt(i)
+	for n := range len(pid1.stepArgs) {
+		arg := step.args[n]
+		if step.addressArgs>>n&1 != 0 {
+			arg += pid1.dataAddr
+		} else if step.cellArgs>>n&1 != 0 {
+			arg = uintptr(*cellValue(syscallResultSlot(arg)))
+		}
+		pid1.stepArgs[n] = arg
+	}
+}
+
+// callStep makes the call of step i with pid1.stepArgs.
+//
+//go:nosplit
+//go:norace
+func callStep(i uint32) (uintptr, unix.Errno) {
+	nr, args := stepAt(i).nr, &pid1.stepArgs
+	if nr == failStep {
+		return 0, unix.Errno(args[0])
+	}
+	result, _, errno := syscall.RawSyscall6(uintptr(nr), args[0], args[1], args[2], args[3], args[4], args[5])
+	return result, errno
+}
+
+// nextStep stores the result of step i, and returns the step that follows. ok is false if the step has failed.
+//
+//go:nosplit
+//go:norace
+func nextStep(i uint32, result uintptr, errno unix.Errno) (next uint32, ok bool) {
+	step := stepAt(i)
+	switch tolerated, code := &step.toleratedErrnos, uint8(errno); {
+	case errno == 0 && step.nr == unix.SYS_CLONE && result == 0:
+		return i + 1, true
+	case errno == 0:
+		if step.result != 0 {
+			*cellValue(step.result) = int32(result)
+		}
+		return step.nextOnSuccess, true
+	case errno == unix.EINTR: // the sandbox was frozen during the call, so repeat it
+		return i, true
+	case tolerated[0] == anyError || tolerated[0] == code || tolerated[1] == code || tolerated[2] == code ||
+		tolerated[3] == code:
+		return step.nextOnError, true
+	}
+	return 0, false
+}
+
+// noteFailedStep fills in the report for the failure of step i.
+//
+//go:nosplit
+//go:norace
+func noteFailedStep(i uint32, errno unix.Errno) {
+	pid1.report.step = i
+	pid1.report.errno = int32(errno)
+	if stepAt(i).nr == unix.SYS_EXECVE {
+		file, _ := rawSyscall(unix.SYS_OPENAT, ^uintptr(-unix.AT_FDCWD-1), pid1.stepArgs[0],
+			unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
+		rawSyscall(unix.SYS_READ, file, uintptr(unsafe.Pointer(&pid1.report.fileHead)),
+			unsafe.Sizeof(pid1.report.fileHead), 0)
 	}
 }
 
@@ -355,18 +349,7 @@ func supervise() bool {
 		if *connector > 0 {
 			connectPoll.Fd = -1
 		}
-		timeout := uintptr(unsafe.Pointer(&pid1.timeout))
-		switch {
-		case connectorFailed:
-			pid1.timeout.Nsec = 0
-		case programEnded: // no signal tells that a process has left the group
-			pid1.timeout.Nsec = groupPollNanos
-		default:
-			timeout = 0
-		}
-
-		if _, errno := rawSyscall(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&pid1.pollFDs)), 3, timeout,
-			0); errno == unix.EINTR {
+		if errno := awaitEvent(programEnded, connectorFailed); errno == unix.EINTR {
 			continue
 		} else if errno != 0 {
 			return false
@@ -385,16 +368,8 @@ func supervise() bool {
 			connectorFailed = *connector <= 0
 		}
 
-		if runnerPoll.Revents != 0 {
-			if n, _ := rawSyscall(unix.SYS_READ, runnerFD, uintptr(unsafe.Pointer(&pid1.signal)), 1, 0); n != 1 {
-				return false
-			}
-			pid1.awaitsAll = pid1.awaitsAll || pid1.signal&awaitAllFlag != 0
-			pid1.signal &^= awaitAllFlag
-			if _, errno := rawSyscall(unix.SYS_KILL, group, uintptr(pid1.signal), 0, 0); errno != 0 && !programEnded {
-				// A bare program has not made its group yet.
-				rawSyscall(unix.SYS_KILL, -group, uintptr(pid1.signal), 0, 0)
-			}
+		if runnerPoll.Revents != 0 && !forwardSignal(group, programEnded) {
+			return false
 		}
 
 		if childPoll.Revents == 0 && !programEnded {
@@ -419,7 +394,7 @@ func supervise() bool {
 		if !programEnded {
 			continue
 		}
-		if _, errno := rawSyscall(unix.SYS_KILL, group, 0, 0, 0); errno != 0 {
+		if signalGroup(group, 0) != 0 {
 			if hasUnreadSignal() { // it may have awaitAllFlag
 				continue
 			}
@@ -434,6 +409,51 @@ func supervise() bool {
 }
 
 const groupPollNanos = 20_000_000
+
+// awaitEvent polls pid1.pollFDs.
+//
+//go:nosplit
+//go:norace
+func awaitEvent(programEnded, connectorFailed bool) unix.Errno {
+	timeout := uintptr(unsafe.Pointer(&pid1.timeout))
+	switch {
+	case connectorFailed:
+		pid1.timeout.Nsec = 0
+	case programEnded: // no signal tells that a process has left the group
+		pid1.timeout.Nsec = groupPollNanos
+	default:
+		timeout = 0
+	}
+
+	_, errno := rawSyscall(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&pid1.pollFDs)), 3, timeout, 0)
+	return errno
+}
+
+// forwardSignal reads a signal from the runner, and sends it to the program's group. It returns false if the runner has
+// gone.
+//
+//go:nosplit
+//go:norace
+func forwardSignal(group uintptr, programEnded bool) bool {
+	if n, _ := rawSyscall(unix.SYS_READ, runnerFD, uintptr(unsafe.Pointer(&pid1.signal)), 1, 0); n != 1 {
+		return false
+	}
+
+	pid1.awaitsAll = pid1.awaitsAll || pid1.signal&awaitAllFlag != 0
+	pid1.signal &^= awaitAllFlag
+	if signalGroup(group, pid1.signal) != 0 && !programEnded {
+		// A bare program has not made its group yet.
+		rawSyscall(unix.SYS_KILL, -group, uintptr(pid1.signal), 0, 0)
+	}
+	return true
+}
+
+//go:nosplit
+//go:norace
+func signalGroup(group uintptr, signal byte) unix.Errno {
+	_, errno := rawSyscall(unix.SYS_KILL, group, uintptr(signal), 0, 0)
+	return errno
+}
 
 //go:nosplit
 //go:norace

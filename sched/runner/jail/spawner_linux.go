@@ -70,6 +70,52 @@ func serveSpawns() int {
 	}
 }
 
+// spawn starts process 1 of a sandbox as a child of the runner, and returns only in the spawner. fds are the
+// descriptors of the request. It checks its stack only on entry, before the fork, so its frame does not count against
+// the limit for nosplit functions. Apart from that, the rules of first_linux.go apply.
+//
+//go:noinline
+//go:norace
+func spawn(req *spawnRequest, fds []int32) {
+	socket := uintptr(fds[0])
+	blocked := ^uint64(0)
+	rawSyscall(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&blocked)),
+		uintptr(unsafe.Pointer(&pid1.signalMask)), 8) // Go's handlers must not run in the child
+
+	pid := uintptr(0)
+	errno := unix.ENOSYS
+	fds = fds[1:]
+	if req.hasCgroup2 {
+		pid1.cloneArgs[0] = req.namespaces | unix.CLONE_PARENT | unix.CLONE_INTO_CGROUP
+		pid1.cloneArgs[10] = uint64(fds[0])
+		pid, errno = rawSyscall(unix.SYS_CLONE3, uintptr(unsafe.Pointer(&pid1.cloneArgs)),
+			unsafe.Sizeof(pid1.cloneArgs), 0, 0)
+		fds = fds[1:]
+	}
+
+	pid1.hello.inCgroup2 = errno == 0
+	if errno != 0 {
+		pid, errno = rawSyscall(unix.SYS_CLONE, uintptr(req.namespaces|unix.CLONE_PARENT), 0, 0, 0)
+	}
+
+	if errno != 0 {
+		sendHello(socket, errno)
+	} else if pid == 0 {
+		initProcess1(socket, fds)
+		loadScript()
+		runSteps(0)
+		if supervise() {
+			reportGroupEnd()
+		}
+		if currentRequest.namespaces == 0 {
+			killChildren(uintptr(*cellValue(pid1.childListFD)))
+		}
+		exit(0)
+	}
+
+	rawSyscall(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&pid1.signalMask)), 0, 8)
+}
+
 // spawnerClient is the runner's side of the spawner of one binary. Safe for concurrent use.
 type spawnerClient struct {
 	binary string
