@@ -31,8 +31,8 @@ func configSetCommand() *cobra.Command {
 		Long: `Store settings and reload the peer, without interrupting programs that use the drive. If the peer
 rejects one value, all old values stay.
 
-A stopped peer applies the values at its next start. mount, no-mount and allow-other need a restart, as do all
-settings on Windows. task-cpus and task-memory need neither a restart nor a reload.
+A stopped peer applies the values at its next start. mount, no-mount, read-only and allow-other need a restart, as do
+all settings on Windows. task-cpus and task-memory need neither a restart nor a reload.
 
 Tasks keep running unless you change name, map-user, map-group or another control plane setting. In that case set lets
 this machine's tasks finish first; without a terminal or --wait, it stores nothing and exits with code 7.

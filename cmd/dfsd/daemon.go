@@ -118,6 +118,7 @@ var newDaemon = func(ctx context.Context, cfg supervisor.DaemonConfig, log *slog
 		Trash:         cfg.Trash,
 		Token:         cfg.Token,
 		AllowOther:    cfg.AllowOther,
+		ReadOnly:      cfg.ReadOnly,
 		MountUser:     cfg.MountUser,
 		MountAs:       cfg.MountAs,
 		IDs:           ids,

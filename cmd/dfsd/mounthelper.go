@@ -23,6 +23,7 @@ import (
 	"dfs/cmd/internal/host/mounttab"
 	"dfs/cmd/internal/host/peerconf"
 	"dfs/cmd/internal/host/peerdir"
+	"dfs/fs/mount"
 	"dfs/net/clock"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
@@ -48,8 +49,8 @@ mount(8) calls mount.dfs for "mount -t dfs dfs /dfs", and for this line in /etc/
 
   dfs  /dfs  dfs  _netdev,nofail  0  0
 
-The first field is "dfs" or a peer's data directory. The options are settings of "dfsd up", such as when-cut-off=wait.
-The peer must already exist: create it with "dfsd service install", "dfsd up" or "dfsd join".`,
+The first field is "dfs" or a peer's data directory. The options are ro, and settings of "dfsd up", such as
+when-cut-off=wait. The peer must already exist: create it with "dfsd service install", "dfsd up" or "dfsd join".`,
 		Args: cobra.ExactArgs(2),
 	}
 
@@ -97,9 +98,32 @@ The peer must already exist: create it with "dfsd service install", "dfsd up" or
 		if _, _, err := peerconf.Resolve(dataDir, upFlags, os.LookupEnv); err != nil || *fake {
 			return err
 		}
-		return mountPeer(c.Context(), dataDir, peerconf.ResolveMountPoint(point), settings)
+
+		point = peerconf.ResolveMountPoint(point)
+		if err := mountPeer(c.Context(), dataDir, point, settings); err != nil {
+			return err
+		}
+		wantsReadOnly, _ := upFlags.GetBool("read-only")
+		return checkMountMode(dataDir, point, wantsReadOnly)
 	}
 	return c
+}
+
+// checkMountMode returns an error if the mount at point is writable against the options: it was there already, or
+// dfsd.toml overrides them. In the opposite case it warns, because only an explicit step may end a read-only setting.
+func checkMountMode(dataDir, point string, wantsReadOnly bool) error {
+	entry, err := mount.TopMountAt(point)
+	switch isReadOnly := entry != nil && entry.IsReadOnly(); {
+	case err != nil || isReadOnly == wantsReadOnly:
+		return err
+	case isReadOnly:
+		fmt.Fprintf(os.Stderr, "%s: the drive is mounted read-only\nnext: to write, umount %s, and mount it with "+
+			"-o read-only=false\n", mountHelperName, point)
+		return nil
+	}
+	return cli.Hint(fault.New("mount", fault.Busy, "the drive is mounted at %s, but not read-only", point),
+		"umount %s, remove \"read-only\" from %s if it is there, and mount again", point,
+		filepath.Join(dataDir, "dfsd.toml"))
 }
 
 // machineDataDir returns the data directory of the machine's own peer.
@@ -117,7 +141,7 @@ var ignoredMountOptions = []string{"defaults", "rw", "auto", "noauto", "user", "
 	"nodiratime", "allow_other"}
 
 // mountSettings converts mount options to flags of `dfsd up`. It refuses options that would have no effect: a user who
-// asks for a read-only mount must not get a writable one.
+// asks for noexec must not get a mount without it.
 func mountSettings(options []string, sloppy bool) (flags []string, err error) {
 	known := pflag.NewFlagSet("up", pflag.ContinueOnError)
 	peerconf.AddFlags(known)
@@ -127,6 +151,8 @@ func mountSettings(options []string, sloppy bool) (flags []string, err error) {
 		switch {
 		case option == "" || slices.Contains(ignoredMountOptions, name) || strings.HasPrefix(name, "x-") ||
 			name == "comment":
+		case option == "ro":
+			flags = append(flags, "--read-only=true")
 		case flag != nil && name != "data" && name != "mount" && name != "no-mount" &&
 			(hasValue || flag.Value.Type() == "bool"):
 			if !hasValue {

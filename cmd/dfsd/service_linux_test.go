@@ -218,7 +218,14 @@ func TestMountHelperTranslatesOrRejectsOptions(t *testing.T) {
 		t.Errorf("%v, %v", got, err)
 	}
 
-	for _, option := range []string{"ro", "noexec", "data=/x", "mount=/x", "no-mount", "name", "unknown"} {
+	for _, sloppy := range []bool{false, true} {
+		got, err := mountSettings([]string{"ro"}, sloppy)
+		if want := []string{"--read-only=true"}; err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("ro gives %v, %v; want %v", got, err, want)
+		}
+	}
+
+	for _, option := range []string{"noexec", "data=/x", "mount=/x", "no-mount", "name", "unknown"} {
 		if got, err := mountSettings([]string{option}, false); err == nil {
 			t.Errorf("%s: %v", option, got)
 		}

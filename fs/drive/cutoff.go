@@ -7,9 +7,7 @@ import (
 	"dfs/cluster/datadir"
 	"dfs/cluster/stall"
 	"dfs/fs/coherence"
-	"dfs/fs/mount"
 	"dfs/net/clock"
-	"dfs/net/cluster"
 	"dfs/net/fault"
 )
 
@@ -138,28 +136,6 @@ func (d *Mount) watchCutOff() {
 	}
 
 	d.setReadOnly(problem.overdue && kind == fault.ReadOnly)
-}
-
-// MarkedBriefly reports whether the mount is marked read-only and will not stay so. That of a reader stays.
-func (d *Mount) MarkedBriefly() bool {
-	return d.markedReadOnly.Load() && d.Roster.Role() != cluster.Reader
-}
-
-// setReadOnly marks the mount read-only in the kernel. If the kernel refuses that, because a program has a file open
-// for writing or this process is not root, only writes return the error.
-func (d *Mount) setReadOnly(readOnly bool) {
-	readOnly = readOnly || d.Roster.Role() == cluster.Reader
-	if readOnly == d.markedReadOnly.Load() || d.Config.Kernel != nil {
-		return
-	}
-
-	err := mount.SetReadOnly(d.Config.Mount, readOnly)
-	switch {
-	case err == nil:
-		d.markedReadOnly.Store(readOnly)
-	case !readOnly:
-		d.Log.Warn("the mount is still marked read-only", "err", err)
-	}
 }
 
 // WhenCutOff returns the policy for a value of --when-cut-off.

@@ -23,6 +23,7 @@ func mountFront(ctx context.Context, c Config, members *roster.Roster, log *slog
 	s, err := fuse.Mount(ctx, c.Mount, nil, fuse.Options{
 		Source:     c.Data,
 		AllowOther: c.AllowOther,
+		ReadOnly:   c.ReadOnly,
 		NoExpiry:   c.OldKernel,
 		Guard:      c.Guard,
 		Echo:       c.Echo,

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"dfs/cluster/level"
@@ -14,7 +13,6 @@ import (
 	"dfs/fs/delegate/journal"
 	"dfs/fs/ledger"
 	"dfs/fs/meta"
-	"dfs/fs/mount"
 	"dfs/fs/vfs"
 	"dfs/net/clock"
 	"dfs/net/fault"
@@ -101,10 +99,7 @@ func (d *Mount) checkInheritedJournal() error {
 		vfs.NoteLoss(d.Early.ledger(), 0)
 		return d.abandonMount("its journal is not whole")
 	}
-
-	entry, err := mount.TopMountAt(d.Config.Mount)
-	d.markedReadOnly.Store(entry != nil && slices.Contains(strings.Split(entry.Options, ","), "ro"))
-	return err
+	return nil
 }
 
 // InheritsLocks reports whether the first session must get the locks of the last daemon. InheritLocks must follow.

@@ -51,7 +51,7 @@ type Mount struct {
 
 	Ending         atomic.Bool // the peer is stopping
 	Unmounted      atomic.Bool // the mount ended while this peer served
-	markedReadOnly atomic.Bool // the mount is marked read-only
+	markedReadOnly atomic.Bool // a daemon has marked the drive read-only; see setReadOnly
 	cutOffReported bool        // used only by Watch: the loss of the cluster was reported
 
 	catchUpIndex uint64 // likewise: see watchWaking
@@ -91,6 +91,7 @@ type Config struct {
 	Data       string // data directory, which the table of mounts shows as the source
 	Mount      string // mount point; "" none
 	AllowOther bool
+	ReadOnly   bool // a new mount is read-only
 	IDs        people.IDs
 	MountUser  string             // on Windows, the account that may use the drive; see mount.Account
 	MountAs    string             // on Windows, the person whose rights apply; see mount.ParsePerson

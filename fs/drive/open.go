@@ -19,6 +19,7 @@ import (
 	"dfs/fs/coherence"
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
 	"dfs/fs/mount/echo"
 	"dfs/fs/vfs"
@@ -76,6 +77,7 @@ func OpenMount(deps MountDeps, files vfs.Options) (_ *Mount, err error) {
 	}
 	d.writeBack.open(deps.Early.ledger())
 	if deps.Early.ledger().Inherited() {
+		d.markedReadOnly.Store(deps.Early.ledger().Any(ledger.ReadOnly))
 		if err := d.checkInheritedJournal(); err != nil {
 			return nil, errors.Join(err, d.Close())
 		}

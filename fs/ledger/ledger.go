@@ -57,6 +57,7 @@ const (
 	Accepted
 	// a flag says whether commit=writeback was used; Count is the time of the last refusal of a late change, or 0
 	WriteBack
+	ReadOnly // a daemon has marked the file system read-only, or is about to
 )
 
 // Kinds that keep programs from doing harm after a failure.

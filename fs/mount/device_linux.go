@@ -18,6 +18,7 @@ type AttachOptions struct {
 	Source     string // the source in the table of mounts: the data directory
 	Subtype    string // "dfs": the table's type is then fuse.dfs
 	AllowOther bool   // other users may use the mount, too; on other systems this is root's default
+	ReadOnly   bool   // sets the read-only flags of both the mount and its file system
 	MaxRead    int    // bytes of the largest READ
 }
 
@@ -40,7 +41,11 @@ func attachAsRoot(point string, o AttachOptions) (int, error) {
 	if o.AllowOther {
 		opts += ",allow_other"
 	}
-	if err := unix.Mount(o.Source, point, "fuse."+o.Subtype, unix.MS_NOSUID|unix.MS_NODEV, opts); err != nil {
+	flags := uintptr(unix.MS_NOSUID | unix.MS_NODEV)
+	if o.ReadOnly {
+		flags |= unix.MS_RDONLY
+	}
+	if err := unix.Mount(o.Source, point, "fuse."+o.Subtype, flags, opts); err != nil {
 		unix.Close(fd)
 		return -1, fault.WrapKind("mount "+point, kindOf(err), err)
 	}
@@ -69,6 +74,9 @@ func attachViaHelper(point string, o AttachOptions) (int, error) {
 	}
 	if o.AllowOther {
 		opts = append(opts, "allow_other")
+	}
+	if o.ReadOnly {
+		opts = append(opts, "ro")
 	}
 
 	cmd := exec.Command(bin, "-o", strings.Join(opts, ","), "--", point)

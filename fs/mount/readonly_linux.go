@@ -6,16 +6,23 @@ import (
 	"dfs/net/fault"
 )
 
-// SetReadOnly marks the mount at point read-only, or removes the mark. The kernel then refuses all writes, and
-// statfs(2) and the mount table show the mark. The file system itself is not asked. It returns fault.Busy while a file
-// there is open for writing, and fault.Permission without root.
-func SetReadOnly(point string, on bool) error {
-	attr := unix.MountAttr{Attr_clr: unix.MOUNT_ATTR_RDONLY}
+// SetFSReadOnly sets or clears the read-only flag of the file system that is mounted at point. The kernel then refuses
+// writes through all of its mounts, and statfs(2) and the mount table show that. Each mount has a further flag of its
+// own, which stays as it is. SetFSReadOnly returns fault.Busy while a file is open for writing or is open and deleted,
+// and fault.Permission without root.
+func SetFSReadOnly(point string, on bool) error {
+	flag := "rw"
 	if on {
-		attr = unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}
+		flag = "ro"
 	}
-	if err := unix.MountSetattr(unix.AT_FDCWD, point, 0, &attr); err != nil {
-		return fault.WrapKind("mark "+point, kindOf(err), err)
+
+	fs, err := unix.Fspick(unix.AT_FDCWD, point, unix.FSPICK_CLOEXEC|unix.FSPICK_SYMLINK_NOFOLLOW)
+	if err == nil {
+		defer unix.Close(fs)
+		err = unix.FsconfigSetFlag(fs, flag)
 	}
-	return nil
+	if err == nil {
+		err = unix.FsconfigReconfigure(fs)
+	}
+	return fault.WrapKind("mark "+point, kindOf(err), err)
 }

@@ -4,7 +4,7 @@ package mount
 
 import "dfs/net/fault"
 
-// SetReadOnly works on Linux only.
-func SetReadOnly(point string, on bool) error {
+// SetFSReadOnly works on Linux only.
+func SetFSReadOnly(point string, on bool) error {
 	return fault.New("mark "+point, fault.Unsupported, "read-only %v", on)
 }

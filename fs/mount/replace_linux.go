@@ -131,6 +131,11 @@ func attachBeneath(point string, opts AttachOptions) (fd int, err error) {
 	if opts.AllowOther {
 		flags = append(flags, "allow_other")
 	}
+	attributes := unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV
+	if opts.ReadOnly {
+		flags = append(flags, "ro")
+		attributes |= unix.MOUNT_ATTR_RDONLY
+	}
 	for _, f := range flags {
 		if err = unix.FsconfigSetFlag(fs, f); err != nil {
 			return fd, fmt.Errorf("%s: %w", f, err)
@@ -140,7 +145,7 @@ func attachBeneath(point string, opts AttachOptions) (fd int, err error) {
 	if err = unix.FsconfigCreate(fs); err != nil {
 		return fd, err
 	}
-	mountFD, err := unix.Fsmount(fs, unix.FSMOUNT_CLOEXEC, unix.MOUNT_ATTR_NOSUID|unix.MOUNT_ATTR_NODEV)
+	mountFD, err := unix.Fsmount(fs, unix.FSMOUNT_CLOEXEC, attributes)
 	if err != nil {
 		return fd, err
 	}

@@ -76,8 +76,8 @@ func TestContainersPageWorksWithPodman(t *testing.T) {
 		[]string{"podman", "runc", "busybox-static"}, "server", "box")
 	server, box := machines[0], machines[1]
 	blocks := loadPage(t, "docs/containers.md").blocks
-	if len(blocks) != 4 {
-		t.Fatalf("the page has %d blocks, and this test plays 4", len(blocks))
+	if len(blocks) != 5 { // TestGuestDirectoryStaysReadOnly plays the last one
+		t.Fatalf("the page has %d blocks, want 5", len(blocks))
 	}
 
 	runBlock := func(m machine, block int, words ...string) {

@@ -25,6 +25,6 @@ grep "from the first" /dfs/file
 umount /dfs
 mount /dfs
 grep "from the first" /dfs/file
-refused mount -t dfs -o ro dfs /dfs
+refused mount -t dfs -o ro dfs /dfs # it is mounted already, and writable
 dfsd stop --data /second
 dfsctl status || [ $? = 6 ]

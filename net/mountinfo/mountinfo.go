@@ -3,6 +3,7 @@ package mountinfo
 
 import (
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -25,6 +26,12 @@ type Mount struct {
 	Source    string // for a drive, its data directory
 	FSOptions string // of the file system
 }
+
+// IsReadOnly reports whether the mount itself is read-only. Other mounts of its file system may be writable.
+func (m Mount) IsReadOnly() bool { return slices.Contains(strings.Split(m.Options, ","), "ro") }
+
+// IsFSReadOnly reports whether the file system is read-only, in all of its mounts.
+func (m Mount) IsFSReadOnly() bool { return slices.Contains(strings.Split(m.FSOptions, ","), "ro") }
 
 // Read parses the table in a file, such as Self.
 func Read(path string) ([]Mount, error) {

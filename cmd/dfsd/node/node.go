@@ -87,6 +87,7 @@ type Config struct {
 	Trash         meta.TrashRetention // how long a new cluster keeps removed files; 0: it has no trash
 	Token         string              // join with this token; "": start or create
 	AllowOther    bool
+	ReadOnly      bool
 	MountUser     string
 	MountAs       string
 	IDs           people.IDs
@@ -216,6 +217,7 @@ func (c *Config) mountConfig() drive.Config {
 		Data:       c.Data,
 		Mount:      c.Mount,
 		AllowOther: c.AllowOther,
+		ReadOnly:   c.ReadOnly,
 		MountUser:  c.MountUser,
 		WhenCutOff: c.WhenCutOff,
 		CutOff:     c.CutOff,

@@ -142,13 +142,15 @@ func reloadedSettings(c *cobra.Command, old peerconf.Config) (peerconf.Config, e
 		cfg.Listen = old.Listen
 	}
 	if err == nil && needsNewMount(old, cfg) {
-		err = fault.New("reload", fault.Unsupported, "the settings mount, no-mount and allow-other need a new mount")
+		err = fault.New("reload", fault.Unsupported,
+			"the settings mount, no-mount, read-only and allow-other need a new mount")
 	}
 	return cfg, err
 }
 
 func needsNewMount(old, cfg peerconf.Config) bool {
-	return cfg.Mount != old.Mount || (cfg.AllowOther != old.AllowOther && cfg.Mount != "")
+	hasOtherOptions := cfg.AllowOther != old.AllowOther || cfg.ReadOnly != old.ReadOnly
+	return cfg.Mount != old.Mount || (hasOtherOptions && cfg.Mount != "")
 }
 
 // checkNewAddress checks that a server can move from one address to another.

@@ -75,6 +75,7 @@ func TestReloadCheckRefusesIncompatibleChanges(t *testing.T) {
 		{"--capacity=20G", ledger.Format, "unknown", true, true},
 		{"--mount=" + t.TempDir(), ledger.Format, protocol, true, true},
 		{fmt.Sprint("--allow-other=", !s.cfg.AllowOther), ledger.Format, protocol, true, true},
+		{"--read-only", ledger.Format, protocol, true, true},
 		{"--listen=" + busyPort.Addr().String(), ledger.Format, protocol, true, false},
 	} {
 		query, err := json.Marshal(reloadCompatibilityQuery{s.cfg, c.ledger, c.protocol, cli.Version})

@@ -13,6 +13,7 @@ import (
 type Options struct {
 	Source     string   // the source in the table of mounts: the data directory; default "dfs"
 	AllowOther bool     // other users may use the mount, too; default for root
+	ReadOnly   bool     // a new mount is read-only; so is one that replaces a read-only one
 	MayHide    bool     // files at the mount point do not prevent the mount
 	Readahead  int      // bytes that the kernel reads ahead, if this process is root; default readaheadBytes
 	Background int      // maximum asynchronous requests at once; default 64

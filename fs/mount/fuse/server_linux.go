@@ -101,11 +101,24 @@ func mountAnew(point string, previous previousMount, fs *vfs.FS, opts Options) (
 		}
 	}
 
+	readOnly := opts.ReadOnly
+	if dead && !readOnly {
+		entry, err := mount.TopMountAt(point)
+		if err != nil {
+			return nil, err
+		}
+		readOnly = entry != nil && entry.IsReadOnly()
+		if readOnly {
+			opts.Log.Warn("the new mount is read-only, like the one that it replaces", "point", point)
+		}
+	}
+
 	isRoot := os.Geteuid() == 0
 	fd, below, err := attach(point, dead, previous.coveredDir, mount.AttachOptions{
 		Source:     opts.Source,
 		Subtype:    Subtype,
 		AllowOther: opts.AllowOther || isRoot,
+		ReadOnly:   readOnly,
 		MaxRead:    requestBytesMax,
 	}, opts.Log)
 	if err != nil {

@@ -67,6 +67,7 @@ type Config struct {
 	TaskPaths   string              // further paths that tasks may read, with commas between them
 	TaskLimits  TaskLimits
 	AllowOther  bool              // other users see the mount, with the kernel's permission checks
+	ReadOnly    bool              // the drive is mounted read-only
 	MountUser   string            // on Windows, the account or group that may use the drive; "": the daemon's user
 	MountAs     string            // see mount.ParsePerson; "": off
 	MapUser     string            // see people.Parse; it has only numbers, or is off; "": not set
@@ -264,6 +265,12 @@ var settings = []settingDef{
 		set:      boolSetter(func(c *Config) *bool { return &c.AllowOther }),
 	},
 	{
+		name:     "read-only",
+		isSwitch: true,
+		usage:    "mount the drive read-only on this machine",
+		set:      setReadOnly,
+	},
+	{
 		name: "mount-user",
 		usage: "on Windows, the account or group that may use the drive besides administrators (default: whoever " +
 			"starts or installs dfsd)",
@@ -371,6 +378,14 @@ func boolSetter(field func(*Config) *bool) func(*Config, string) error {
 		*field(c), err = human.ParseSwitch(s)
 		return err
 	}
+}
+
+func setReadOnly(c *Config, s string) (err error) {
+	c.ReadOnly, err = human.ParseSwitch(s)
+	if c.ReadOnly && runtime.GOOS != "linux" {
+		return fault.New("read-only", fault.Unsupported, "only Linux can mount the drive read-only")
+	}
+	return err
 }
 
 func durationSetter(field func(*Config) *time.Duration) func(*Config, string) error {
@@ -481,14 +496,14 @@ func AddFlags(flags *pflag.FlagSet) {
 
 	cli.GroupFlags(flags, flagGroups)
 	cli.ListFlagsOnlyOn("windows", flags, "mount-user", "mount-as")
-	cli.ListFlagsOnlyOn("linux", flags, "inotify")
+	cli.ListFlagsOnlyOn("linux", flags, "inotify", "read-only")
 }
 
 // flagGroups orders the flags of AddFlags in help.
 var flagGroups = []cli.FlagGroup{
 	{Title: "Peer", Names: "data name zone vote unlock-file"},
-	{Title: "Mount", Names: "mount no-mount allow-other mount-user mount-as map-user map-group inotify when-cut-off " +
-		"cut-off-after"},
+	{Title: "Mount", Names: "mount no-mount read-only allow-other mount-user mount-as map-user map-group inotify " +
+		"when-cut-off cut-off-after"},
 	{Title: "Storage", Names: "capacity disk ssd no-store cache copies copy-later trash"},
 	{Title: "Network", Names: "listen advertise tracker no-beacon"},
 	{Title: "Repair", Names: "repair-after repair-after-stop repair-rate rebalance-after upkeep-hours"},
