@@ -241,6 +241,7 @@ const (
 	//   - The state records the events about full quotas: state.SetQuotaAlarm.
 	//   - A directory can be exempt from later write-back rules above it: meta.WriteBackOff.
 	//   - Admins ask who keeps a mount busy: driveadmin.KindMountLoad. Only the two peers need this level.
+	//   - An inode that leaves the path of a deleted one is recorded in the tombstone of that one.
 	Level28 uint32 = 28
 
 	Floor  = Cooperation // the level of the last release, and the lowest at which this program serves
