@@ -70,8 +70,13 @@ func TestDurableAwaitsSaferStripedLayout(t *testing.T) {
 		}
 	}
 	ctlOK(t, p, "wait", "durable", p.Path("other"))
+	waitUntil(t, "the status names the file and the remedy", func() bool {
+		out, code := p.Ctl("status")
+		return code == 6 && strings.Contains(out, "photos/old/one") && strings.Contains(out, "dfsctl layout convert")
+	})
 
 	ctlOK(t, p, "layout", "convert", "--wait", p.Path("photos"))
+	ctlOK(t, p, "wait", "healthy")
 	ctlOK(t, p, "wait", "durable", p.Mount)
 }
 

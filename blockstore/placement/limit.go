@@ -8,6 +8,9 @@ func (c *RedundancyChecker) CopiesMax() int {
 	return len(c.awaitedMembers) + len(c.farPeers) + len(c.drainingPeers)
 }
 
+// FailuresMax returns the most failures that the near members can make data survive, when the dead ones are back.
+func (c *RedundancyChecker) FailuresMax() int { return len(c.awaitedMembers) - 1 }
+
 // IsBeyondMembers reports whether only further members could give data this number of replicas. It is false if no
 // member stores, because no layout would help then.
 func (c *RedundancyChecker) IsBeyondMembers(copies uint8) bool {

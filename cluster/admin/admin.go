@@ -56,6 +56,8 @@ type Status struct {
 	// StuckFiles are some of the files whose last writes the drive does not take from this mount. Cluster.Reason only
 	// counts them, because everybody can read it on the status page.
 	StuckFiles []Path `json:"stuck_files,omitempty"`
+	// LaggingFile is one of the files that survive fewer failures than their layout until they are converted.
+	LaggingFile Path `json:"lagging_file,omitempty"`
 	// HiddenFiles are some of the names in the local directory below the mount. Ordinary users get none.
 	HiddenFiles []string `json:"hidden_files,omitempty"`
 

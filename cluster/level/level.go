@@ -242,6 +242,7 @@ const (
 	//   - A directory can be exempt from later write-back rules above it: meta.WriteBackOff.
 	//   - Admins ask who keeps a mount busy: driveadmin.KindMountLoad. Only the two peers need this level.
 	//   - An inode that leaves the path of a deleted one is recorded in the tombstone of that one.
+	//   - The state notes data that survives fewer failures than its layout: meta.LayoutLag and RecordLayoutLag.
 	Level28 uint32 = 28
 
 	Floor  = Cooperation // the level of the last release, and the lowest at which this program serves

@@ -220,6 +220,7 @@ func withoutPaths(text []byte) []byte {
 	}
 
 	delete(doc, "stuck_files")
+	delete(doc, "lagging_file")
 	delete(doc, "hidden_files")
 	delete(doc, "unfinished_restores")
 	shortened, _ := doc["shortened"].(object)

@@ -138,6 +138,7 @@ func TestBundleNamesNoFiles(t *testing.T) {
 		"waiting": synccmd.SyncedFoldersStatus{Folders: []syncer.FolderStatus{folder}, Problem: "/diary"},
 		`"count":7`: admin.Status{
 			StuckFiles:  paths,
+			LaggingFile: paths[0],
 			Shortened:   admin.Shortened{Count: 7, Files: paths},
 			HiddenFiles: []string{string(paths[0])},
 		},

@@ -119,6 +119,11 @@ func printStatus(w io.Writer, status admin.Status) {
 		fmt.Fprintln(w, status.Cluster.NextFailure)
 	}
 
+	if file := status.LaggingFile; file != "" {
+		fmt.Fprintf(w, "less safe than its layout, for example: %s\n",
+			locate.DrivePath{MountPoint: status.Self.Mount}.DisplayPath(file))
+	}
+
 	printBackupWarnings(w, status)
 	printShortenedFiles(w, status)
 	historycmd.PrintFailedSavesStatus(w, status.FailedSaves, locate.DrivePath{MountPoint: status.Self.Mount})
@@ -153,7 +158,7 @@ func printStatus(w io.Writer, status admin.Status) {
 	fmt.Fprintln(w)
 
 	if status.Self.Advice != "" {
-		fmt.Fprintf(w, "no other machine answers; start the others, and check the network\n%s\n", status.Self.Advice)
+		fmt.Fprintf(w, "%s, and check the network\n%s\n", describeSilence(status), status.Self.Advice)
 	}
 	if status.Self.Meanwhile != "" {
 		fmt.Fprintln(w, status.Self.Meanwhile)
@@ -223,6 +228,17 @@ func printStatus(w io.Writer, status admin.Status) {
 	}
 
 	historycmd.PrintSnapshotStatus(w, status)
+}
+
+// describeSilence says who does not answer a peer that reaches no voter and no storing peer. Optional peers, such as
+// laptops, may answer all the same.
+func describeSilence(status admin.Status) string {
+	for _, p := range status.Peers {
+		if p.ID != status.Self.ID && p.Optional() && p.State == cluster.Alive.String() && !p.Away {
+			return "only machines without data or a vote answer; start the others"
+		}
+	}
+	return "no other machine answers; start the others"
 }
 
 // describeUnready says what programs get from a peer that is not ready.

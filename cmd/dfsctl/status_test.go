@@ -45,3 +45,26 @@ func TestPeersAreListedByName(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestStatusDoesNotCallALiveLaptopSilent(t *testing.T) {
+	for laptopState, want := range map[string]string{
+		"alive": "only machines without data or a vote answer;",
+		"dead":  "no other machine answers;",
+	} {
+		status := admin.Status{
+			Self: admin.SelfStatus{ID: "desktop", Advice: admin.NewAddressesAdvice},
+			Peers: []admin.PeerStatus{
+				{ID: "desktop", State: "alive", NoStore: true},
+				{ID: "laptop", State: laptopState, NoStore: true},
+				{ID: "server", State: "dead", Voter: true},
+			},
+		}
+
+		var out strings.Builder
+		printStatus(&out, status)
+
+		if got := out.String(); !strings.Contains(got, want) || !strings.Contains(got, admin.NewAddressesAdvice) {
+			t.Errorf("the laptop is %s: got %q, want %q and the advice", laptopState, got, want)
+		}
+	}
+}

@@ -251,9 +251,23 @@ func (d *durabilityCheck) extentsDurable(ctx context.Context, i *meta.Inode) (bo
 	return ok, err
 }
 
+// targetLayout returns the layout by which an extent of a file is judged. As in the status, data from before a striped
+// layout need not survive more failures than the members can provide; see meta.LayoutLag.Degrades.
+func (d *durabilityCheck) targetLayout(i *meta.Inode, e extent.Extent) (placement.Layout, error) {
+	layout, err := d.forecast.Of(i)
+	if err != nil || !layout.IsStriped() || !d.redundancy.IsBeyondMembers(layout.Replicas()) {
+		return layout, err
+	}
+	piece, err := d.forecast.FirstLaggingPiece(meta.FileOffset{Ino: i.Ino, Off: e.Off})
+	if piece != nil && piece.Off <= e.Off {
+		layout = d.redundancy.Fit(layout)
+	}
+	return layout, err
+}
+
 // extentDurable reports whether an extent of a file is durable.
 func (d *durabilityCheck) extentDurable(ctx context.Context, i *meta.Inode, e extent.Extent) (bool, error) {
-	layout, err := d.forecast.Of(i) // a directory's higher replica count reaches its files only later
+	layout, err := d.targetLayout(i, e)
 	if err != nil {
 		return false, err
 	}

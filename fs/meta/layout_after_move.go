@@ -116,12 +116,18 @@ func (a *opApplier) adoptLayout(n *loadedInode, next placement.Layout, budget *i
 			return err
 		}
 	}
+	if err := a.noteLagIfRaised(n, old.Redundancy(), true); err != nil {
+		return err
+	}
 	return a.listInStage(n, MovedDirs, budget)
 }
 
 // listIfRaised lists n in a stage if its new layout may ask for more replicas than its data has. old is its previous
 // redundancy. A striped layout is left to the conversion, because a further replica of all its data might not fit.
 func (a *opApplier) listIfRaised(n *loadedInode, old placement.Redundancy, budget *int) error {
+	if err := a.noteLagIfRaised(n, old, false); err != nil {
+		return err
+	}
 	if n.Layout.IsStriped() || n.Layout.Redundancy() == old {
 		return nil
 	}
@@ -153,10 +159,10 @@ func (a *opApplier) listIfRaised(n *loadedInode, old placement.Redundancy, budge
 // listInStage lists a directory in dirStage, or a file in MovedFiles, unless it is empty. See adoptLayout for budget.
 func (a *opApplier) listInStage(n *loadedInode, dirStage MoveStage, budget *int) error {
 	switch {
-	case n.Type == Dir && n.Size > 0:
-		return a.tx.Set(movedKey(dirStage, n.Ino), nil)
-	case n.Type != File || n.Blocks == 0 || n.isAllInline():
+	case !n.mayHaveExtents():
 		return nil
+	case n.Type == Dir:
+		return a.tx.Set(movedKey(dirStage, n.Ino), nil)
 	case budget != nil && *budget > 0:
 		_, err := a.raiseRedundancyGoals(n, 0, budget)
 		return err
@@ -206,7 +212,7 @@ func (a *opApplier) raiseRedundancyGoals(n *loadedInode, off int64, budget *int)
 		case truncations.isDoomed(rec) || rec.Inline != "":
 		case rec.striped():
 			hasWeakStripe = hasWeakStripe || int(rec.Location.Parity) < failures
-		case rec.goal != goal && (placement.Layout{Copies: rec.goal.Copies}).ToleratedFailures() <= failures:
+		case rec.goal != goal && rec.toleratedFailures() <= failures:
 			if err := a.setGoal(n, rec, goal); err != nil {
 				return false, err
 			}

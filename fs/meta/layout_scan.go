@@ -24,6 +24,7 @@ type ExtentNeedingRelayout struct {
 type RelayoutScanResult struct {
 	Pieces     []ExtentNeedingRelayout // pieces that do not fit their file's layout
 	WrongGoals []FileOffset            // the first record of each file whose goal differs from the layout's
+	Lagging    []Ino                   // the files with pieces that do not fit, are old enough, and lag (see LayoutLag)
 	Young      bool                    // further pieces do not fit, but are too new, or may not be on disk yet
 	Plain      bool                    // some replicas are not encrypted
 
@@ -177,6 +178,10 @@ func (sc *relayoutExtentScanner) examineRecord(rec extentRecord) error {
 
 	piece, tooYoung, err := sc.asRewritable(rec)
 	sc.found.Young = sc.found.Young || tooYoung
+	if last := len(sc.found.Lagging) - 1; !tooYoung && rec.lagsBehind(want) &&
+		(last < 0 || sc.found.Lagging[last] != sc.file.Ino) {
+		sc.found.Lagging = append(sc.found.Lagging, sc.file.Ino)
+	}
 	if piece != nil {
 		sc.found.Pieces = append(sc.found.Pieces, *piece)
 	}

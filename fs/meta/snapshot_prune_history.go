@@ -121,8 +121,12 @@ func (a *opApplier) mergeShadow(m ShadowMerge, budget *int) (more bool, err erro
 
 	// The shadow's own snapshot still needs it, so only its layout changes.
 	if m.Into == m.Number {
+		failures := shadow.Layout.ToleratedFailures()
 		shadow.Layout = m.Layout
 		shadow.dirty = true
+		if failures < m.Layout.ToleratedFailures() {
+			return false, a.noteLag(failures, false)
+		}
 		return false, nil
 	}
 

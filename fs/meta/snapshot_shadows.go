@@ -125,6 +125,9 @@ func (a *opApplier) moveToShadow(file Ino, snapshot uint64, layout placement.Lay
 	if err == nil && !rec.shared {
 		rec.shared, err = true, a.addRefs(rec.Span, rec.holders())
 	}
+	if err == nil && rec.lagsBehind(shadow.Layout) {
+		err = a.noteLag(rec.toleratedFailures(), false)
+	}
 	if err != nil {
 		return err
 	}

@@ -56,6 +56,7 @@ import (
 //	'p' dir                      its redundancy changed: the earlier ones, and how far its entries have followed
 //	'n' dir ino                  arrival: an entry that came or got its layout since, and does not follow
 //	'r' stage ino                work that is left after a move; for MovedFiles, the offset at which it continues
+//	'<'                          some data may survive fewer failures than its layout (layout_record_lag.go)
 //	'N' dir                      the schedule of its snapshots
 //	'X' dir                      the schedules above leave it out (snapshot_exclude.go)
 //	'Q' dir                      a quota's tree: the tree around it, its usage and its limits

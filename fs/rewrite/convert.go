@@ -84,6 +84,9 @@ func (rw *Rewriter) Convert(ctx context.Context, opts ConvertOptions) (result Co
 		err = c.flushRemainder(ctx)
 	}
 	err = cmp.Or(err, c.awaitStripes(ctx, 0))
+	if err == nil || errors.Is(err, fault.NoSpace) { // the pieces that found no space may lag for long
+		err = cmp.Or(err, c.protectUnconverted(ctx))
+	}
 	return c.result, err
 }
 
@@ -97,6 +100,7 @@ type conversionRun struct {
 	rate            job.RateLimiter
 	stripesInFlight []*stripeInFlight // oldest first
 	bytesInFlight   int64             // total size of their shards
+	laggingFiles    []meta.Ino        // see meta.RelayoutScanResult.Lagging
 	result          ConvertResult
 }
 
@@ -190,6 +194,7 @@ func (c *conversionRun) dropSurplusOfFile(ctx context.Context, ino meta.Ino) err
 func (c *conversionRun) convertFound(ctx context.Context, found meta.RelayoutScanResult) error {
 	c.result.HasRecent = c.result.HasRecent || found.Young
 	c.result.HasPlaintext = c.result.HasPlaintext || found.Plain
+	c.laggingFiles = append(c.laggingFiles, found.Lagging...)
 
 	for offsets := range slices.Chunk(found.WrongGoals, meta.ListMax) {
 		if _, err := c.repairOpts.Propose(ctx, meta.UpdateReplicaGoals{Spots: offsets}); err != nil {

@@ -62,6 +62,7 @@ func (j *Jobs) Jobs() []job.Job {
 		j.defragJob(),
 		j.encryptJob(),
 		j.fragmentedJob(),
+		j.lagJob(),
 		j.movedFilesJob(),
 		j.movedStripesJob(),
 		j.requestsJob(),

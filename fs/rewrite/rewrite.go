@@ -9,6 +9,7 @@
 //	align.go      makes all files that share an extent use the same replicas
 //	relayout.go   propagates a directory's new layout to its descendants
 //	moved.go      gives files a safer layout at once, after a move or a higher replica count
+//	lag.go        finds data that is less safe than its layout, and gives it replicas if no conversion takes it
 //
 // Each of these is a walk over the file maps. It reads a view, writes and syncs the new data, and proposes an op that
 // succeeds only if the old records are unchanged. So a program's write always wins, and a walk can be interrupted at

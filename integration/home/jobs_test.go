@@ -38,6 +38,7 @@ var jobWorkloads = []jobWorkload{
 	{"a server is added", 2, []string{"balancing"}, addServer},
 	{"copies change", 3, []string{"moved files", "surplus copies"}, changeCopyCount},
 	{"stripes change", 4, []string{"requested conversions", "conversion", "moved stripes"}, changeStripeLayout},
+	{"stripes get safer", 4, []string{"lagging data"}, raiseStripeLayout},
 	{"a far peer lags", 1, []string{"late copies", "age of late copies", "far states", "old bytes of far states"},
 		addLaggingFarPeer},
 	{"an old drive is encrypted", 0, []string{"backlinks", "encryption"}, encryptOldDrive},
@@ -248,6 +249,11 @@ func changeStripeLayout(s *scenario) {
 	s.addToAlbum(2, 512*kiB)
 	s.awaitJobWork("conversion")
 	s.moveAlbumBelow("ec=2+2")
+}
+
+func raiseStripeLayout(s *scenario) {
+	s.striped = true
+	s.mustSetLayout(s.album.path, "ec=2+2")
 }
 
 func addLaggingFarPeer(s *scenario) {

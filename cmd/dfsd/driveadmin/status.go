@@ -84,6 +84,8 @@ func (r *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, error
 	markVoters(view.Peers, logStatus.Voters)
 	// The hints come before the state, because a peer withdraws lost replicas before it ends its survey.
 	hints := forgetEmptySurveys(r.Store, r.Roster.AllHints())
+	// The lag comes before the summary, because its data enters the summary before the lag ends.
+	layoutLag, laggingFile := r.layoutLagProblem(ctx)
 	safety := r.Store.Safety()
 
 	storingMembers := len(view.Peers)
@@ -243,9 +245,9 @@ func (r *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, error
 	case unreadyPeer != "":
 		status.Cluster.Health = admin.Degraded
 		status.Cluster.Reason = unreadyPeer + " is starting or stopping"
-	case safety.Moving:
+	case safety.Moving && layoutLag == "":
 		status.Cluster.Health = admin.Degraded
-		status.Cluster.Reason = "some files are getting a safer layout"
+		status.Cluster.Reason = gettingSaferText
 	}
 
 	if why := r.Members.ExplainRefusal(); why != "" {
@@ -260,6 +262,10 @@ func (r *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, error
 		status.Cluster.Reason = strings.TrimPrefix(status.Cluster.Reason+"; "+problem, "; ")
 	}
 
+	if layoutLag != "" {
+		degrade(layoutLag)
+		status.LaggingFile = laggingFile
+	}
 	status.Cluster.Unverified = check.UnverifiedDisk(view, hints)
 	if status.Cluster.Unverified != "" {
 		degrade(status.Cluster.Unverified)
