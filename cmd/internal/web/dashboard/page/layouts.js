@@ -46,6 +46,7 @@ function effect(plan, room) {
   if (!plan) return h('p', { class: 'faint' }, 'Counting the files …')
   const p = plan.doc
   if (!p?.layout) return h('pre', { class: 'wrap bad' }, plan.err)
+  const added = p.added_replicas // the daemon's check of a higher replica count
   return [
     h(
       'p',
@@ -55,7 +56,9 @@ function effect(plan, room) {
         : `Its files would take ${bytes(p.then)} on the disks instead of ${bytes(p.now)}`,
       `, and ${survives(p.failures)}.`
     ),
-    p.then - p.now > room && h('p', { class: 'bad' }, `That does not fit: the disks have ${bytes(room)} left.`),
+    added
+      ? added.warning && h('p', { class: added.fits === 'no' ? 'bad' : 'warn' }, `Warning: ${added.warning}.`)
+      : p.then - p.now > room && h('p', { class: 'bad' }, `That does not fit: the disks have ${bytes(room)} left.`),
     p.layout.note && h('p', { class: 'warn' }, p.layout.note),
     spreadOf(textOf()) && p.files > 0 && h('p', { class: 'faint' }, 'They follow within an hour.')
   ]
@@ -109,9 +112,13 @@ function form(layout, { dir, full, used, peers, then }, redraw) {
   }
   const onsubmit = async () => {
     const [was, next] = [now, spreadOf(textOf()) ?? now].map(text => costOf(text, storing.length).parity)
-    const sure = next < was && `These files become less safe: ${survives(next)}. Now ${survives(was)}.`
+    const added = edited.plan?.doc?.added_replicas // without a plan, the command refuses what does not fit
+    const overfills = added?.fits === 'no'
+    const sure = overfills
+      ? `Warning: ${added.warning}.`
+      : next < was && `These files become less safe: ${survives(next)}. Now ${survives(was)}.`
     const sent = textOf()
-    const done = await does(['layout', 'set', '{}', sent], { file: dir, full, sure })
+    const done = await does(['layout', 'set', '{}', sent, ...(overfills ? ['--yes'] : [])], { file: dir, full, sure })
     if (!done || done.code) return
     if (edited.dir === dir && textOf() === sent) edited = { dir } // later edits stay
     then()
