@@ -243,6 +243,7 @@ const (
 	//   - Admins ask who keeps a mount busy: driveadmin.KindMountLoad. Only the two peers need this level.
 	//   - An inode that leaves the path of a deleted one is recorded in the tombstone of that one.
 	//   - The state notes data that survives fewer failures than its layout: meta.LayoutLag and RecordLayoutLag.
+	//   - The records of a removed member's backups keep its name: state.StoredBackup.
 	Level28 uint32 = 28
 
 	Floor  = Cooperation // the level of the last release, and the lowest at which this program serves
