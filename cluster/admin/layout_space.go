@@ -21,7 +21,7 @@ type ReplicaSpace struct {
 // ReplicaSpaceHandler checks a layout against the free space.
 type ReplicaSpaceHandler interface {
 	// ReplicaSpace checks the settings in text, as SetLayout would apply them to a directory. Unless they raise its
-	// replica count, the result is the zero value.
+	// replica count, or that of data which awaits its stripes, the result is the zero value.
 	ReplicaSpace(ctx context.Context, path, text string) (ReplicaSpace, error)
 }
 

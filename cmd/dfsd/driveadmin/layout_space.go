@@ -31,7 +31,8 @@ func (svc *FileAdminService) replicaSpace(
 	ctx context.Context, top meta.Inode, next placement.Layout,
 ) (admin.ReplicaSpace, error) {
 	checker := placement.RedundancyCheckerFor(svc.Roster.View())
-	if next.IsStriped() || checker.TargetCopies(next) <= checker.TargetCopies(top.Layout) {
+	isSafer := checker.TargetCopies(next) > checker.TargetCopies(top.Layout)
+	if next.IsStriped() || (!isSafer && !top.Layout.IsStriped()) {
 		return admin.ReplicaSpace{}, nil
 	}
 	if svc.FS != nil && svc.RequireQuorum("layout") == nil {
@@ -52,6 +53,14 @@ func (svc *FileAdminService) replicaSpace(
 	raise.unlistedDirs = unlistedDirs
 	if raise.demands, err = v.SpaceForRaise(ctx, next.Goal(), following); err != nil {
 		return admin.ReplicaSpace{}, err
+	}
+	if !isSafer {
+		// Data that has yet to be converted to the stripes may have fewer replicas than next, and gets more at once.
+		replacesStripes := func(d placement.RepairSpaceDemand) bool { return d.Growth < 1 }
+		raise.demands = slices.DeleteFunc(raise.demands, replacesStripes)
+		if len(raise.demands) == 0 {
+			return admin.ReplicaSpace{}, nil
+		}
 	}
 
 	repairs, err := v.NewFreeingForecast(nil)

@@ -198,5 +198,13 @@ func TestReplicaSpaceCountsOnlyFilesThatFollow(t *testing.T) {
 		if plan, err := a.PlanLayout(t.Context(), "/top", "copies=3"); err != nil || plan.Replicas != raise {
 			t.Errorf("after another change: got %+v (%v), want %+v", plan.Replicas, err, raise)
 		}
+
+		a.mustSetLayout("/top", "ec=2+2") // as safe as copies=3, but the data still has two replicas
+		if got, err := a.ReplicaSpace(t.Context(), "/top", "copies=3"); err != nil || got != raise {
+			t.Errorf("instead of stripes: got %+v (%v), want %+v", got, err, raise)
+		}
+		if got, err := a.ReplicaSpace(t.Context(), "/top", "copies=2"); err != nil || got != (admin.ReplicaSpace{}) {
+			t.Errorf("without further replicas: got %+v (%v), want no check", got, err)
+		}
 	})
 }
