@@ -13,7 +13,7 @@ import (
 // SearchLag walks over the maps that may have pieces which lag behind their layouts (meta.LayoutLag), and records the
 // weakest piece. On its way it updates the pieces that need no conversion, so that repair adds their replicas.
 func (rw *Rewriter) SearchLag(ctx context.Context, lag meta.LayoutLag) error {
-	result := meta.RecordLayoutLag{Noted: lag.Noted}
+	var example meta.LaggingPiece
 	find := func(
 		v *meta.StateView, at meta.ExtentScanCursor,
 	) ([]meta.LaggingPiece, meta.ExtentScanCursor, bool, error) {
@@ -25,10 +25,8 @@ func (rw *Rewriter) SearchLag(ctx context.Context, lag meta.LayoutLag) error {
 
 	err := walkExtents(ctx, rw, find, func(pieces []meta.LaggingPiece) error {
 		for _, p := range pieces {
-			// Conversions go in the same order, so the last piece is the least likely to need another search.
-			if result.Weakest.Ino == 0 || p.Failures <= result.Failures {
-				result.Weakest = p.FileOffset
-				result.Failures = p.Failures
+			if isBetterExample(p, example) {
+				example = p
 			}
 		}
 		return rw.updateLagging(ctx, slices.DeleteFunc(pieces, awaitsConversion))
@@ -37,8 +35,19 @@ func (rw *Rewriter) SearchLag(ctx context.Context, lag meta.LayoutLag) error {
 		return err
 	}
 
+	result := meta.RecordLayoutLag{Noted: lag.Noted, Weakest: example.FileOffset, Failures: example.Failures}
 	_, err = rw.repairOpts.Propose(ctx, result)
 	return err
+}
+
+// isBetterExample reports whether the status should show the piece later instead of earlier, which may be the zero
+// value. Of equally weak pieces, those of files come before those of shadows, because users can convert files at once.
+// Conversions go in the order of the search, so the last piece is the least likely to need another search.
+func isBetterExample(later, earlier meta.LaggingPiece) bool {
+	if earlier.Ino == 0 || later.Failures < earlier.Failures {
+		return true
+	}
+	return later.Failures == earlier.Failures && (!later.Ino.IsShadow() || earlier.Ino.IsShadow())
 }
 
 // awaitsConversion reports whether p is left to Convert, or to the propagation of its layout.

@@ -136,6 +136,21 @@ func TestDataInSnapshotsFollowsSaferStripes(t *testing.T) {
 	})
 }
 
+func TestStatusNamesALaggingFileBeforeDataInSnapshots(t *testing.T) {
+	runWithServers(t, 4, func(h *homeFixture) {
+		h.saveFilms(2*miB, "live", "truncated", "removed")
+		h.leaveFilmsToSnapshot("truncated", "removed")
+
+		h.mustSetLayout("/films", "ec=2+2")
+		time.Sleep(5 * time.Second)
+		h.requireUnsafe("dfsctl layout convert")
+
+		h.convertFilms()
+		time.Sleep(10 * time.Second)
+		h.requireUnsafe("in snapshots")
+	})
+}
+
 // No conversion takes blocks of which clones share different parts.
 func TestSkippedDataGetsReplicasInsteadOfStripes(t *testing.T) {
 	runWithServers(t, 4, func(h *homeFixture) {
