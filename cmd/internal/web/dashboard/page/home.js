@@ -210,7 +210,8 @@ export default {
           h('p', { class: 'faint' }, sentence(s.cluster.vote_advice.replace('\n', '; '), s.peers)),
         !s.self.ready && h('p', { class: 'bad' },
           `This peer ${s.self.reads_last_state ? 'can only read' : 'does not serve'} the drive now${own}.`),
-        s.self.advice && h('p', null, 'No other machine with data or a vote answers. Start those peers, and check the network.'),
+        s.self.advice &&
+          h('p', null, 'No other machine with data or a vote answers. Start those peers, and check the network.'),
         s.self.meanwhile && h('p', null, sentence(s.self.meanwhile, s.peers)),
         s.self.advice && h('p', { class: 'faint' }, sentence(s.self.advice, s.peers)),
         s.self.next && h('p', null, 'Next: ', h('code', null, s.self.next))
