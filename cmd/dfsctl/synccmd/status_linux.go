@@ -3,14 +3,23 @@ package synccmd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
+
+	"golang.org/x/sync/singleflight"
 
 	"dfs/cluster/people/nss"
 	"dfs/cmd/internal/copying/syncer"
 )
+
+const listTimeout = 2 * time.Second
+
+// listings keeps status --watch from blocking one more thread at each refresh.
+var listings singleflight.Group
 
 // ReadOverview returns the state of this user's folders. Under sudo, it adds those of the user who called sudo.
 func ReadOverview(ctx context.Context) SyncedFoldersStatus {
@@ -41,7 +50,7 @@ func readOverview(ctx context.Context, otherHome string) (overview SyncedFolders
 	}
 
 	for _, store := range stores {
-		folders, err := store.Folders()
+		folders, err := listFolders(ctx, store)
 		if err != nil && !errors.Is(err, fs.ErrPermission) { // after su, HOME may be that of another user
 			overview.Problem = err.Error()
 		}
@@ -53,4 +62,17 @@ func readOverview(ctx context.Context, otherHome string) (overview SyncedFolders
 		}
 	}
 	return overview
+}
+
+// listFolders has a time limit, because a home directory may be on the drive whose outage status must explain.
+func listFolders(ctx context.Context, store syncer.FolderStore) ([]syncer.FolderConfig, error) {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+
+	select {
+	case result := <-listings.DoChan(store.Dir(), func() (any, error) { return store.Folders() }):
+		return result.Val.([]syncer.FolderConfig), result.Err
+	case <-ctx.Done():
+		return nil, fmt.Errorf("cannot read %s in time", store.Dir())
+	}
 }
