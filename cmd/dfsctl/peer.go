@@ -197,9 +197,10 @@ stores after a start. It refuses if some data may exist only on that member. Wit
 refuses, and that data is lost. If other storage members are offline, the refusal names them instead, because they may
 hold the data. --also-lost declares that they will not return either, but does not remove them.
 
-An online member needs --yes. If it runs --at-most-once tasks, it is first drained until they have ended. Then it
-leaves as with "dfsd leave": its mount turns read-only, its data is copied and verified, and another member takes its
-vote. Ctrl-C or --timeout cancels the removal, and --cancel cancels one that was interrupted.
+An online member needs --yes. It is first drained until its --at-most-once tasks have ended. Then it leaves as with
+"dfsd leave": its mount turns read-only, its data is copied and verified, and another member takes its vote. Ctrl-C or
+--timeout cancels the removal. If it was interrupted otherwise, cancel it with --cancel, or with "peer undrain" while
+the member is still draining.
 
 --now locks a member out within seconds without its cooperation, for example after a theft. Its vote moves, and it is
 then treated as offline: no task finishes and nothing is copied first, and its unsent data stays there. If the vote

@@ -7,6 +7,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/backups"
+	"dfs/cluster/level"
 	"dfs/cluster/member"
 	"dfs/cluster/roster"
 	"dfs/net/clock"
@@ -23,16 +24,16 @@ const (
 type TaskHost interface {
 	// SparedTasks returns the tasks that run on a peer and that a drain lets finish.
 	SparedTasks(peer string) ([]admin.SparedTask, error)
-	// PauseTaking keeps this peer from taking new tasks until resume is called.
-	PauseTaking(ctx context.Context) (resume func())
+	// DrainTasks treats this peer's tasks as a drain does, until undo is called.
+	DrainTasks() (undo func())
 }
 
 // RetirementService adds a member's tasks and backups to its drain and removal. Package member handles only its data
 // and its vote.
 //
-// A member's mount turns read-only when its removal begins, so the wait for tasks comes first. Meanwhile the member
-// must take no new tasks. Another member is drained for that. A peer that leaves pauses its own sidecar instead,
-// because only an admin may drain.
+// A member's mount turns read-only when its removal begins, so the wait for tasks comes first. The member is drained
+// before the first look at its tasks, because it could otherwise start one right after that look. A peer that leaves
+// drains only its own sidecar, because only an admin may change the state of a member.
 type RetirementService struct {
 	Members     *member.Membership
 	Maintenance *member.MaintenanceService
@@ -85,8 +86,8 @@ func (s *RetirementService) Leave(ctx context.Context) error {
 		return s.Members.Leave(ctx) // it is too late to wait, or the request is refused
 	}
 
-	resume := s.Tasks.PauseTaking(ctx)
-	defer resume()
+	undo := s.Tasks.DrainTasks()
+	defer undo()
 	if err := s.awaitTasks(ctx, *self, false); err != nil {
 		return err
 	}
@@ -105,17 +106,13 @@ func (s *RetirementService) RemovePeer(ctx context.Context, req admin.RemoveAsk)
 	if err != nil {
 		return admin.Removal{}, err
 	}
-	spared, err := s.Tasks.SparedTasks(target.Name)
-	if err != nil {
-		return admin.Removal{}, err
-	}
 
 	var removal admin.Removal
-	if len(spared) > 0 && waitsForTasks(req, target, s.Members.ID.ID()) {
+	isAtFloor := s.Members.State.Machine.Level() >= level.Floor // below it, an orderly removal is refused
+	if isAtFloor && waitsForTasks(req, target, s.Members.ID.ID()) {
 		removal, err = s.removeAfterTasks(ctx, req, target)
 	} else {
-		removal, err = s.Members.RemovePeer(ctx, req)
-		removal.SparedTasks = spared
+		removal, err = s.removeWithoutWait(ctx, req, target)
 	}
 	removal.Backups = s.Backups.BackupsOf(target.ID)
 	return removal, err
@@ -125,6 +122,20 @@ func (s *RetirementService) RemovePeer(ctx context.Context, req admin.RemoveAsk)
 func waitsForTasks(req admin.RemoveAsk, target cluster.Peer, self cluster.PeerID) bool {
 	return req.Yes && !req.Now && !req.DryRun && target.ID != self &&
 		target.Seen != cluster.Dead && target.State != cluster.Lost
+}
+
+// removeWithoutWait passes req on, and adds the member's spared tasks to the answer.
+func (s *RetirementService) removeWithoutWait(
+	ctx context.Context, req admin.RemoveAsk, target cluster.Peer,
+) (admin.Removal, error) {
+	spared, err := s.Tasks.SparedTasks(target.Name)
+	if err != nil {
+		return admin.Removal{}, err
+	}
+
+	removal, err := s.Members.RemovePeer(ctx, req)
+	removal.SparedTasks = spared
+	return removal, err
 }
 
 // removeAfterTasks drains a member until its spared tasks have ended, and then removes it. A failure ends that drain.

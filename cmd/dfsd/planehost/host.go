@@ -61,6 +61,8 @@ type SidecarBackend struct {
 	startedAt time.Time
 	asleep    atomic.Bool // the machine is about to sleep
 
+	localDrains atomic.Int32 // calls of DrainTasks that are not undone yet
+
 	Worker  workerReport
 	sidecar *control.Client // this machine's sidecar
 

@@ -62,6 +62,9 @@ func (p *SidecarBackend) workerReports() (reports []plane.Report) {
 			gossiped := work.Busy // to the other peers, whose plans should agree with this peer's
 			work = p.Worker.Work()
 			work.Busy = gossiped
+			if p.localDrains.Load() > 0 {
+				work.Room = 0
+			}
 		}
 		if m.State == cluster.Draining || m.State == cluster.Lost { // tasks would fail on a leaving peer's mount
 			work.Room = 0
