@@ -29,11 +29,9 @@ import (
 // CandidatePeer is a peer that may run tasks. It has one CPU slot for each CPU that tasks may use (Report.Slots).
 type CandidatePeer struct {
 	plane.Report
-	Running   uint64 // slots of the running tasks
 	Terminals uint64 // number of running tasks with a terminal, which by default use no CPU slot
-	Reserved  uint64 // bytes of memory that the running tasks have reserved
 
-	hasWideTask  bool // a running task has several slots
+	running      load
 	isTimeSliced bool
 	kept         keptRoom
 	runningPIDs  map[uint64]bool // of the attempts of all peers
@@ -76,10 +74,10 @@ func Candidates(reply plane.Reply) (peers []CandidatePeer) {
 			continue
 		}
 
-		task := plane.Ready{Terminal: a.Terminal, CPUs: a.CPUs, Memory: a.Memory, Reserves: true}
-		peers[i].AddTask(task)
+		need := loadOf(a.Needs())
+		peers[i].add(need, a.Terminal)
 		if n < len(reply.Room.Starts) {
-			peers[i].attempts = append(peers[i].attempts, startedLoad{loadOf(&task), reply.Room.Starts[n]})
+			peers[i].attempts = append(peers[i].attempts, startedLoad{need, reply.Room.Starts[n]})
 		}
 	}
 
@@ -125,10 +123,11 @@ func (c *CandidatePeer) Refusals(t plane.Ready) iter.Seq[string] {
 			return
 		}
 
-		if reason := c.lacksSize(&t); reason != "" && (!yield(reason) || t.IsLarge()) {
+		needs := t.Needs()
+		if reason := c.lacksSize(&t, needs); reason != "" && (!yield(reason) || needs.IsLarge()) {
 			return
 		}
-		if reason := c.lacksRoom(&t); reason != "" {
+		if reason := c.lacksRoom(&t, loadOf(needs)); reason != "" {
 			yield(reason)
 		}
 	}
@@ -138,19 +137,21 @@ func (c *CandidatePeer) Refusals(t plane.Ready) iter.Seq[string] {
 const NotMounted = "it has not mounted the drive, on which the task works"
 
 // AddTask adds t to the count of c's tasks.
-func (c *CandidatePeer) AddTask(t plane.Ready) {
-	if t.Terminal {
+func (c *CandidatePeer) AddTask(t plane.Ready) { c.add(loadOf(t.Needs()), t.Terminal) }
+
+func (c *CandidatePeer) add(need load, hasTerminal bool) {
+	if hasTerminal {
 		c.Terminals++
 	}
-	sum := c.load().plus(loadOf(&t))
-	c.Running = sum.slots
-	c.Reserved = sum.memory
-	c.hasWideTask = sum.isWide
+	c.running = c.running.plus(need)
 }
+
+// SlotsInUse returns the slots of c's tasks.
+func (c *CandidatePeer) SlotsInUse() uint64 { return c.running.CPUs }
 
 // loadWithTask returns the load per CPU slot that c would have with one more task. 1000 means one fully used CPU.
 func (c *CandidatePeer) loadWithTask() uint64 {
-	return ((c.Running+1)*1000 + c.OtherLoad) / max(c.Slots, 1)
+	return ((c.SlotsInUse()+1)*1000 + c.OtherLoad) / max(c.Slots, 1)
 }
 
 // Assignment says which peer should run a task. Why explains the choice to users.
@@ -182,9 +183,11 @@ func Plan(
 ) (plan []Assignment) {
 	keeper := roomKeeper{peers: peers}
 	fits := func(t plane.Ready) bool {
+		need := loadOf(t.Needs())
+		// In a busy cluster most tasks find no room. Check that first, because Refuses formats a reason.
+		accepts := func(p CandidatePeer) bool { return p.fits(need, p.running) && !p.Refuses(t) }
 		return len(UnmetClaims(t, freeResources)) == 0 &&
-			(slices.ContainsFunc(peers, func(p CandidatePeer) bool { return !p.Refuses(t) }) ||
-				len(keeper.candidates(&t)) > 0)
+			(slices.ContainsFunc(peers, accepts) || len(keeper.candidates(&t)) > 0)
 	}
 
 	queues := newFairQueues(tasks, memberTasks)
@@ -266,7 +269,7 @@ func explainChoice(peer *CandidatePeer, peers []CandidatePeer, task *plane.Ready
 		return "the only peer that can run it"
 	}
 	text := fmt.Sprintf("least loaded of %d: %s and %.1f CPUs of other work on %d", eligible,
-		plural.Count(peer.Running, "task", "tasks"), float64(peer.OtherLoad)/1000, peer.Slots)
+		plural.Count(peer.SlotsInUse(), "task", "tasks"), float64(peer.OtherLoad)/1000, peer.Slots)
 	if task.Input > 0 {
 		text += fmt.Sprintf("; it has %d%% of the input", task.Share(peer.Peer))
 	}

@@ -17,7 +17,7 @@ func newCandidate(name string, running, otherLoad uint64) CandidatePeer {
 		Memory:    1 << 30,
 		Runtimes:  plane.RuntimesOf("auto", "native"),
 	}
-	return CandidatePeer{Report: report, Running: running}
+	return CandidatePeer{Report: report, running: load{Resources: plane.Resources{CPUs: running}}}
 }
 
 func TestLeastLoadedPeerGetsTask(t *testing.T) {

@@ -39,7 +39,7 @@ func newFairQueues(tasks []plane.Ready, memberTasks []plane.Task) *fairQueues {
 		switch q := qs.members[plane.OwnerName(t.Owner)]; {
 		case q == nil:
 		case t.State == plane.TaskRunning:
-			q.slotsInUse += t.Slots()
+			q.slotsInUse += t.Needs().CPUs
 		default:
 			q.lastStartOrder = t.Token
 		}
@@ -73,7 +73,7 @@ func (qs *fairQueues) next(fits func(plane.Ready) bool) *plane.Ready {
 
 	t := &qs.tasks[chosen.waitingTasks[0]]
 	chosen.waitingTasks = chosen.waitingTasks[1:]
-	chosen.slotsInUse += t.Slots()
+	chosen.slotsInUse += t.Needs().CPUs
 	return t
 }
 

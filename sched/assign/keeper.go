@@ -18,11 +18,11 @@ type startedLoad struct {
 // blockedSince returns the start of the oldest attempt that must end before t fits on c, if younger ones end first. It
 // returns math.MaxInt64 if only tasks of the present plan are in the way, or if no starts are known.
 func (c *CandidatePeer) blockedSince(t *plane.Ready) int64 {
-	need := loadOf(t)
+	need := loadOf(t.Needs())
 	var staying load
 	for _, a := range c.attempts {
 		staying = staying.plus(a.load)
-		if !c.hasSlots(need, staying) || !c.hasMemory(need, staying) {
+		if !c.fits(need, staying) {
 			return a.start
 		}
 	}
@@ -31,10 +31,11 @@ func (c *CandidatePeer) blockedSince(t *plane.Ready) int64 {
 
 // shortage returns the share of c that its tasks must leave before t fits, in slots or in memory.
 func (c *CandidatePeer) shortage(t *plane.Ready) float64 {
-	sum := c.load().plus(loadOf(t))
-	share := float64(sum.slots) / float64(max(c.slotsFor(sum), 1))
+	sum := c.running.plus(loadOf(t.Needs()))
+	offer := c.offerFor(sum.isWide)
+	share := float64(sum.CPUs) / float64(max(offer.CPUs, 1))
 	if t.Reserves {
-		share = max(share, float64(sum.memory)/float64(max(c.Reservable(), 1)))
+		share = max(share, float64(sum.Memory)/float64(max(offer.Memory, 1)))
 	}
 	return share - 1
 }
@@ -48,7 +49,7 @@ type roomKeeper struct {
 
 // candidates returns the peers that may keep room for t.
 func (k *roomKeeper) candidates(t *plane.Ready) (peers []*CandidatePeer) {
-	if !t.IsLarge() || (k.keptForAnyone && t.OnlyPeer == "") {
+	if !t.Needs().IsLarge() || (k.keptForAnyone && t.OnlyPeer == "") {
 		return nil
 	}
 	for i := range k.peers {
@@ -77,9 +78,9 @@ func (k *roomKeeper) keepRoom(t *plane.Ready) {
 		}
 	}
 
-	need := loadOf(t)
+	need := loadOf(t.Needs())
 	need.isWide = true // also a single kept slot must not go to a task that was taken in advance
-	keeper.kept = keptRoom{task: t.ID, load: need, all: need.memory > keeper.Reservable()}
+	keeper.kept = keptRoom{task: t.ID, load: need, all: !keeper.fits(need, load{})}
 	k.keptForAnyone = k.keptForAnyone || t.OnlyPeer == ""
 
 	// Without attempts, the task only waits for a Take of this plan.

@@ -11,20 +11,14 @@ import (
 
 // load is what tasks take of a peer.
 type load struct {
-	slots, memory uint64
-	isWide        bool // a task has several slots
+	plane.Resources
+	isWide bool // a task has several slots
 }
 
-func loadOf(t *plane.Ready) load {
-	l := load{slots: t.Slots(), isWide: t.CPUs > 1}
-	if t.Reserves {
-		l.memory = uint64(t.Memory)
-	}
-	return l
-}
+func loadOf(needs plane.Resources) load { return load{needs, needs.CPUs > 1} }
 
 func (l load) plus(other load) load {
-	return load{l.slots + other.slots, l.memory + other.memory, l.isWide || other.isWide}
+	return load{l.Plus(other.Resources), l.isWide || other.isWide}
 }
 
 // keptRoom is the room that a peer keeps for a large task, which fits nowhere yet. Without it, small tasks would take
@@ -40,42 +34,34 @@ type keptRoom struct {
 // KeepsRoomFor returns the task for which Plan has kept room on c, or 0.
 func (c *CandidatePeer) KeepsRoomFor() uint64 { return c.kept.task }
 
-func (c *CandidatePeer) load() load { return load{c.Running, c.Reserved, c.hasWideTask} }
-
-// slotsFor returns the number of slots that the tasks of c may have together. A peer takes short tasks in advance, but
-// not beside a wide one: they could get its slots first.
-func (c *CandidatePeer) slotsFor(l load) uint64 {
-	if l.isWide && !c.isTimeSliced {
-		return min(c.Capacity, c.Slots)
+// offerFor returns the resources that the tasks of c may have together. A peer takes short tasks in advance, but not
+// beside a wide one: they could get its slots first.
+func (c *CandidatePeer) offerFor(anyIsWide bool) plane.Resources {
+	offer := c.Offer()
+	offer.CPUs = c.Capacity
+	if anyIsWide && !c.isTimeSliced {
+		offer.CPUs = min(c.Capacity, c.Slots)
 	}
-	return c.Capacity
+	return offer
 }
 
-// hasSlots reports whether c has the slots for need, beside others.
-func (c *CandidatePeer) hasSlots(need, others load) bool {
-	sum := need.plus(others)
-	return need.slots == 0 || sum.slots <= c.slotsFor(sum)
-}
-
-// hasMemory reports whether c has the memory for need, beside others.
-func (c *CandidatePeer) hasMemory(need, others load) bool {
-	return need.memory == 0 || need.memory+others.memory <= c.Reservable()
+// fits reports whether c has room for need, beside others.
+func (c *CandidatePeer) fits(need, others load) bool {
+	return c.offerFor(need.isWide || others.isWide).Fits(need.Resources, others.Resources)
 }
 
 // lacksRoom says why t does not fit beside the tasks of c, or returns "".
-func (c *CandidatePeer) lacksRoom(t *plane.Ready) string {
-	need := loadOf(t)
+func (c *CandidatePeer) lacksRoom(t *plane.Ready, need load) string {
+	anyIsWide := need.isWide || c.running.isWide
+	offer := c.offerFor(anyIsWide)
+	isBusy := !offer.Fits(need.Resources, c.running.Resources)
 	switch {
 	case t.Terminal && c.Terminals >= terminalsMax:
 		return fmt.Sprintf("it has %d tasks at terminals, and capacity for %d", c.Terminals, terminalsMax)
-	case !c.hasSlots(need, c.load()) && (need.isWide || c.hasWideTask):
-		return fmt.Sprintf("its tasks use %d of %d CPUs, and the task needs %d", c.Running,
-			c.slotsFor(load{isWide: true}), need.slots)
-	case !c.hasSlots(need, c.load()):
-		return fmt.Sprintf("it has %s, and capacity for %d", plural.Count(c.Running, "task", "tasks"), c.Capacity)
-	case !c.hasMemory(need, c.load()):
-		return fmt.Sprintf("its tasks have reserved %d of %d MiB of memory, and the task needs %d", c.Reserved>>20,
-			c.Reservable()>>20, need.memory>>20)
+	case isBusy && !anyIsWide && !offer.Fits(plane.Resources{CPUs: need.CPUs}, c.running.Resources):
+		return fmt.Sprintf("it has %s, and capacity for %d", plural.Count(c.SlotsInUse(), "task", "tasks"), c.Capacity)
+	case isBusy:
+		return offer.TooBusy(need.Resources, c.running.Resources)
 	case c.KeepsOut(*t):
 		return fmt.Sprintf("it reserves its capacity for task %d, which is larger and comes first", c.kept.task)
 	}
@@ -88,29 +74,23 @@ func (c *CandidatePeer) KeepsOut(t plane.Ready) bool {
 	if c.kept.task == 0 || c.kept.task == t.ID || (t.Parent != 0 && c.runningPIDs[t.Parent]) {
 		return false
 	}
-	need := loadOf(&t)
-	others := c.load().plus(c.kept.load)
-	return (c.kept.all && need != load{}) || !c.hasSlots(need, others) || !c.hasMemory(need, others)
+	need := loadOf(t.Needs())
+	return (c.kept.all && need != load{}) || !c.fits(need, c.running.plus(c.kept.load))
 }
 
 // lacksSize says why t would not fit on c even without other tasks, or returns "".
-func (c *CandidatePeer) lacksSize(t *plane.Ready) string {
-	switch {
-	case t.CPUs > c.Slots:
-		return fmt.Sprintf("it gives tasks %d CPUs, and the task needs %d", c.Slots, t.CPUs)
-	case t.Reserves && uint64(t.Memory) > c.ReservableWhenEmpty():
-		return fmt.Sprintf("it has %d MiB of memory for tasks, and the task needs %d", c.ReservableWhenEmpty()>>20,
-			t.Memory>>20)
-	case !t.Reserves && t.Memory > 0 && uint64(t.Memory) > c.Memory:
+func (c *CandidatePeer) lacksSize(t *plane.Ready, needs plane.Resources) string {
+	reason := c.OfferWhenEmpty().TooSmall(needs)
+	if reason == "" && !t.Reserves && t.Memory > 0 && uint64(t.Memory) > c.Memory {
 		return fmt.Sprintf("it has %d MiB of memory free, the task may need %d", c.Memory>>20, t.Memory>>20)
 	}
-	return ""
+	return reason
 }
 
 // emptied returns c as it would be without tasks.
 func (c *CandidatePeer) emptied() *CandidatePeer {
 	empty := &CandidatePeer{Report: c.Report}
-	empty.Memory = c.ReservableWhenEmpty()
+	empty.Memory = c.OfferWhenEmpty().Memory
 	return empty
 }
 
@@ -119,7 +99,8 @@ func (c *CandidatePeer) FitsWhenEmpty(t plane.Ready) bool { return !c.emptied().
 
 // FitsNoPeer reports whether t has a size, and no peer that answers could run it even without other tasks.
 func FitsNoPeer(t plane.Ready, peers []CandidatePeer) bool {
-	return t.IsLarge() && !slices.ContainsFunc(peers, func(p CandidatePeer) bool { return p.FitsWhenEmpty(t) })
+	return t.Needs().IsLarge() &&
+		!slices.ContainsFunc(peers, func(p CandidatePeer) bool { return p.FitsWhenEmpty(t) })
 }
 
 // LastingRefusals says for each peer why it could not run t even without other tasks. It returns nil if a peer could,

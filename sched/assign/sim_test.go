@@ -89,11 +89,11 @@ func (c *simulatedCluster) tick(now int) {
 		var cpus, reserved uint64
 		for _, task := range c.running {
 			if task.Peer == machine.Peer {
-				cpus += task.Slots()
+				cpus += task.Needs().CPUs
 				reserved += uint64(task.Memory)
 			}
 		}
-		if cpus > machine.Slots || reserved > machine.Reservable() {
+		if cpus > machine.Slots || reserved > machine.Offer().Memory {
 			c.t.Fatalf("tick %d: %s has tasks with %d CPUs and %d MiB", now, machine.Peer, cpus, reserved>>20)
 		}
 		if peers[i].KeepsRoomFor() != 0 {

@@ -16,8 +16,8 @@ func TestPendingTaskListsAllReasonsToWait(t *testing.T) {
 	cluster.Peer("host-c") // has no sidecar
 	s := startService(t, hostA)
 	native := plane.Report{Slots: 1, Capacity: 1, Memory: 8 << 20, Runtimes: plane.RuntimesOf("native")}
-	if hostA.ReportCapacity(t.Context(), native) != nil || hostB.ReportCapacity(t.Context(),
-		plane.Report{Capacity: 1, Memory: 1 << 40, Runtimes: plane.RuntimesOf("wasm") | plane.Unmounted}) != nil {
+	wasm := plane.Report{Slots: 1, Capacity: 1, Memory: 1 << 40, Runtimes: plane.RuntimesOf("wasm") | plane.Unmounted}
+	if hostA.ReportCapacity(t.Context(), native) != nil || hostB.ReportCapacity(t.Context(), wasm) != nil {
 		t.Fatal("peers cannot announce their capacity")
 	}
 

@@ -80,7 +80,7 @@ func (u *unfitTasks) add(op *plane.Submit, confidential bool, reports []plane.Re
 	for _, spec := range op.Tasks {
 		task := plane.Task{Owner: op.Owner, Spec: spec, OnlyPeer: spec.ChosenPeer()}
 		if confidential {
-			task.Spec = plane.Spec{CPUs: spec.CPUs, Memory: spec.Memory, Network: spec.Network}
+			task.Spec = publicSpec(spec, op.Owner)
 			task.OnlyPeer = spec.Home
 		}
 		ready := task.Ready()

@@ -256,6 +256,21 @@ func (s *taskSubmitter) adviseOnClaims(ctx context.Context, op *plane.Submit, er
 	return err
 }
 
+// publicSpec returns the fields of a confidential task that all peers need in order to schedule it.
+func publicSpec(spec plane.Spec, owner string) plane.Spec {
+	return plane.Spec{
+		Home:         spec.Home,
+		Priority:     spec.Priority,
+		Retries:      spec.Retries,
+		Once:         spec.Once,
+		After:        spec.After,
+		Network:      spec.Network && plane.IsMember(owner),
+		AfterBatches: spec.AfterBatches,
+		CPUs:         spec.CPUs,
+		Memory:       spec.Memory,
+	}
+}
+
 // proposeConfidential submits tasks whose program and arguments must stay out of the log, which all peers can read. For
 // each task it saves these details in a file on this peer, called a secret. The proposed op has only the name of the
 // secret and a few fields for scheduling. So only this peer can run the tasks.
@@ -276,18 +291,8 @@ func (s *taskSubmitter) proposeConfidential(ctx context.Context, op *plane.Submi
 			return doc, err
 		}
 		secretNames = append(secretNames, name)
-		op.Tasks[i] = plane.Spec{
-			Home:         spec.Home,
-			Private:      name,
-			Priority:     spec.Priority,
-			Retries:      spec.Retries,
-			Once:         spec.Once,
-			After:        spec.After,
-			Network:      spec.Network && plane.IsMember(op.Owner),
-			AfterBatches: spec.AfterBatches,
-			CPUs:         spec.CPUs,
-			Memory:       spec.Memory,
-		}
+		op.Tasks[i] = publicSpec(spec, op.Owner)
+		op.Tasks[i].Private = name
 	}
 
 	op.Program = nil

@@ -40,7 +40,7 @@ func (o *KeepRoom) check() error { return checkName("task room", o.Peer) }
 
 func (o *KeepRoom) apply(m *stateMutator) (Result, error) {
 	var t Task
-	if !m.load(key(keyTask, o.ID), &t) || t.State != TaskPending || t.Waits != ForPeer || !t.isLarge() {
+	if !m.load(key(keyTask, o.ID), &t) || t.State != TaskPending || t.Waits != ForPeer || !t.Needs().IsLarge() {
 		return Result{}, nil
 	}
 
@@ -52,12 +52,9 @@ func (o *KeepRoom) apply(m *stateMutator) (Result, error) {
 	return Result{}, nil
 }
 
-// isLarge is like Ready.IsLarge.
-func (s *Spec) isLarge() bool { return s.CPUs > 1 || s.Memory > 0 }
-
 // releaseKeptRoom is called when t stops being ready.
 func (m *stateMutator) releaseKeptRoom(t *Task) {
-	if t.isLarge() && m.hasLevel(level.TrueResults) {
+	if t.Needs().IsLarge() && m.hasLevel(level.TrueResults) {
 		m.delete(key(keyKeptRoom, t.ID))
 	}
 }
@@ -78,7 +75,7 @@ func (r *RoomFacts) fields(f *wire.FieldCodec) {
 
 // roomFacts returns Reply.Room.
 func (v View) roomFacts(work []Ready, attempts []Attempt) (facts RoomFacts, err error) {
-	if !slices.ContainsFunc(work, func(r Ready) bool { return r.IsLarge() }) {
+	if !slices.ContainsFunc(work, func(r Ready) bool { return r.Needs().IsLarge() }) {
 		return facts, nil
 	}
 

@@ -108,7 +108,7 @@ func (t *Task) Ready() Ready {
 		Parent:   t.Parent,
 		Reserves: t.Memory > 0,
 	}
-	ready.OnDrive = ready.IsLarge() && t.OnDrive()
+	ready.OnDrive = ready.Needs().IsLarge() && t.OnDrive()
 	return ready
 }
 

@@ -6,25 +6,27 @@ import (
 	"strings"
 )
 
-// slotsTaken returns the number of slots of a task. A terminal mostly waits for keystrokes, so it has none by default.
-func slotsTaken(cpus uint64, hasTerminal bool) uint64 {
-	if hasTerminal {
-		return cpus
+// needsOf returns the needs of a task. A terminal mostly waits for keystrokes, so it has no slot by default.
+func needsOf(cpus uint64, reserved int64, hasTerminal bool) Resources {
+	if !hasTerminal {
+		cpus = max(cpus, 1)
 	}
-	return max(cpus, 1)
+	return Resources{CPUs: cpus, Memory: uint64(reserved)}
 }
 
-// Slots returns the number of slots that the task takes.
-func (s *Spec) Slots() uint64 { return slotsTaken(s.CPUs, s.HasTerminal()) }
+// Needs returns the resources that the task takes while it runs.
+func (s *Spec) Needs() Resources { return needsOf(s.CPUs, s.Memory, s.HasTerminal()) }
 
-// Slots returns the number of slots that the task takes.
-func (r *Ready) Slots() uint64 { return slotsTaken(r.CPUs, r.Terminal) }
+// Needs returns the resources that the attempt takes.
+func (a *Attempt) Needs() Resources { return needsOf(a.CPUs, a.Memory, a.Terminal) }
 
-// Slots returns the number of slots that the attempt takes.
-func (a *Attempt) Slots() uint64 { return slotsTaken(a.CPUs, a.Terminal) }
-
-// IsLarge reports whether the task may find no room on a peer that has room for a task without a size.
-func (r *Ready) IsLarge() bool { return r.CPUs > 1 || r.Reserves }
+// Needs returns the resources that the task takes while it runs.
+func (r *Ready) Needs() Resources {
+	if !r.Reserves {
+		return needsOf(r.CPUs, 0, r.Terminal)
+	}
+	return needsOf(r.CPUs, r.Memory, r.Terminal)
+}
 
 // IsConfidential reports whether the task's details, and so its runtime, are not in the log.
 func (r *Ready) IsConfidential() bool {
@@ -42,15 +44,17 @@ func (w *Report) withinMemoryLimit(bytes uint64) uint64 {
 	return min(bytes, cmp.Or(w.TaskMemory.Limit, math.MaxUint64))
 }
 
-// Reservable returns the bytes that the peer's tasks may reserve together. Memory that a task has reserved and uses is
-// no longer free, and must not count twice.
-func (w *Report) Reservable() uint64 {
-	return w.withinMemoryLimit(w.Memory + w.TaskMemory.UsedReserved)
+// Offer returns the resources that the peer's tasks may take together. Memory that a task has reserved and uses is no
+// longer free, and must not count twice.
+func (w *Report) Offer() Resources { return w.offer(w.TaskMemory.UsedReserved) }
+
+// OfferWhenEmpty returns what Offer will be when all of the peer's tasks have ended.
+func (w *Report) OfferWhenEmpty() Resources {
+	return w.offer(w.TaskMemory.UsedReserved + w.TaskMemory.UsedByOthers)
 }
 
-// ReservableWhenEmpty returns what Reservable will be when all of the peer's tasks have ended.
-func (w *Report) ReservableWhenEmpty() uint64 {
-	return w.withinMemoryLimit(w.Memory + w.TaskMemory.UsedReserved + w.TaskMemory.UsedByOthers)
+func (w *Report) offer(usedMemory uint64) Resources {
+	return Resources{CPUs: w.Slots, Memory: w.withinMemoryLimit(w.Memory + usedMemory)}
 }
 
 // OnlyConfidential is a bit of Report.Runtimes: the peer has the setting task-cpus 0.

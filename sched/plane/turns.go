@@ -46,7 +46,7 @@ func (v View) memberSlotUsage(work []Ready, attempts []Attempt) (turns []Task, e
 		if err != nil {
 			return nil, err
 		}
-		if IsMember(t.Owner) && a.Slots() > 0 {
+		if IsMember(t.Owner) && a.Needs().CPUs > 0 {
 			turns = append(turns, Task{Owner: t.Owner, State: TaskRunning, Spec: Spec{CPUs: a.CPUs}})
 		}
 	}

@@ -35,8 +35,8 @@ type localAttempt struct {
 	outage        attemptOutageState // set when it is launched
 
 	// also guarded by the worker's mu
-	hasReservedMemory bool
-	mayBeLost         bool // it is launched, and its task would not fail if the attempt were lost
+	reserved  plane.Resources // see Worker.reserve
+	mayBeLost bool            // it is launched, and its task would not fail if the attempt were lost
 }
 
 func (a *localAttempt) isDone() bool { return clock.IsClosed(a.done) }
@@ -159,7 +159,7 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 	options.As = options.As.Renumbered(w.opts.IDs.Users.Here, w.opts.IDs.Groups.Here)
 	job.Task.Env = options.Variables(env)
 
-	if !w.reserveMemory(a) {
+	if !w.reserve(a) {
 		clock.Sleep(ctx, giveBackAfter) // or this peer could take it again and again until its next report
 		op.GiveBack = true
 		return op
@@ -397,7 +397,7 @@ func (w *Worker) cpuTime() (sum time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, a := range w.attempts {
-		if a.proc != nil && a.Slots() > 0 && !a.isDone() {
+		if a.proc != nil && a.Needs().CPUs > 0 && !a.isDone() {
 			sum += a.proc.CPU()
 		}
 	}

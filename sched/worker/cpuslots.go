@@ -96,7 +96,7 @@ func (c *cpuSlotScheduler) awaitSlot(ctx context.Context, id string, task plane.
 	state := &attemptCPUSlotState{
 		firstSlot: make(chan struct{}),
 		done:      make(chan struct{}),
-		width:     int(task.Slots()),
+		width:     int(task.Needs().CPUs),
 	}
 	c.mu.Lock()
 	state.halted = c.halted

@@ -64,22 +64,28 @@ func memoryOf(users []MemoryUser) (bytes uint64) {
 	return bytes / memoryStep * memoryStep
 }
 
-// reserveMemory reports whether a fits beside the attempts that have reserved memory before it. The plan has checked
-// that too, but it cannot know of a Take op that timed out and still reaches the log.
-func (w *Worker) reserveMemory(a *localAttempt) bool {
-	if a.Memory == 0 {
+// reserve gives a the resources that it keeps even while it is frozen, which are all but its CPU slots. It returns
+// false if they do not fit beside those of earlier attempts. The plan has checked that too, but it cannot know of a
+// Take op that timed out and still reaches the log.
+func (w *Worker) reserve(a *localAttempt) bool {
+	var none, reserved plane.Resources
+	needs := a.Needs()
+	needs.CPUs = 0
+	if needs == none {
 		return true
 	}
 	report := w.memoryReport()
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var reserved int64
 	for _, other := range w.attempts {
-		if other.hasReservedMemory && !other.reportingFinish.Load() {
-			reserved += other.Memory
+		if !other.reportingFinish.Load() {
+			reserved = reserved.Plus(other.reserved)
 		}
 	}
-	a.hasReservedMemory = reserved == 0 || uint64(reserved+a.Memory) <= report.Reservable()
-	return a.hasReservedMemory
+	if reserved != none && !report.Offer().Fits(needs, reserved) {
+		return false
+	}
+	a.reserved = needs
+	return true
 }

@@ -326,7 +326,7 @@ func (w *Worker) tasksToTake(
 	if nextCheck > 0 {
 		w.requestStepIn(nextCheck)
 	}
-	w.atCapacity = peers[selfIndex].Running >= peers[selfIndex].Capacity
+	w.atCapacity = peers[selfIndex].SlotsInUse() >= peers[selfIndex].Capacity
 	takesAnyTask := peers[selfIndex].Runtimes&plane.OnlyConfidential == 0
 	return assigned, peers[selfIndex].Available && takesAnyTask && !w.atCapacity
 }

@@ -51,7 +51,7 @@ func (m *sizedMachine) load() (cpus uint64, memory int64) {
 		if !p.ended {
 			memory += p.job.Task.Memory
 			if !p.frozen {
-				cpus += p.job.Task.Slots()
+				cpus += p.job.Task.Needs().CPUs
 			}
 		}
 		p.mu.Unlock()
