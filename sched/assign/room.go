@@ -91,6 +91,7 @@ func (c *CandidatePeer) lacksSize(t *plane.Ready, needs plane.Resources) string 
 func (c *CandidatePeer) emptied() *CandidatePeer {
 	empty := &CandidatePeer{Report: c.Report}
 	empty.Memory = c.OfferWhenEmpty().Memory
+	empty.TaskMemory = plane.TaskMemory{Limit: c.TaskMemory.Limit}
 	return empty
 }
 

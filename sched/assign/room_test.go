@@ -118,3 +118,15 @@ func TestPausingPeerGetsOnlyConfidentialTasks(t *testing.T) {
 		}
 	}
 }
+
+func TestUsedReservationsCountOnceTowardsAnEmptyPeer(t *testing.T) {
+	peer := newCandidate("a", 0, 0)
+	peer.Memory = 1 * gib
+	peer.TaskMemory.UsedReserved = 3 * gib
+
+	for memory, want := range map[int64]bool{4 * gib: true, 5 * gib: false} {
+		if got := peer.FitsWhenEmpty(plane.Ready{Memory: memory, Reserves: true}); got != want {
+			t.Errorf("a task of %d GiB fits on an empty peer with 4 GiB: got %v, want %v", memory/gib, got, want)
+		}
+	}
+}
