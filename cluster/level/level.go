@@ -241,7 +241,8 @@ const (
 	//   - The state records the events about full quotas: state.SetQuotaAlarm.
 	//   - A directory can be exempt from later write-back rules above it: meta.WriteBackOff.
 	//   - Admins ask who keeps a mount busy: driveadmin.KindMountLoad. Only the two peers need this level.
-	//   - An inode that leaves the path of a deleted one is recorded in the tombstone of that one.
+	//   - An inode that leaves the path of a deleted one is recorded in the tombstone of that one. Tombstones have an
+	//     index by name.
 	//   - The state notes data that survives fewer failures than its layout: meta.LayoutLag and RecordLayoutLag.
 	//   - The records of a removed member's backups keep its name: state.StoredBackup.
 	Level28 uint32 = 28

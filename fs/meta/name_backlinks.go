@@ -43,6 +43,12 @@ func (l backlink) truncated() backlink {
 	return l
 }
 
+// truncatedPrefix returns the prefix of the keys of the dentries to which l may lead if it is truncated. The prefix
+// ends with the 16 bits of the cursor that l has.
+func (l backlink) truncatedPrefix() []byte {
+	return dentKey(l.dir, l.cursor&^truncatedCursorMark)[:12:12]
+}
+
 // appendDir appends the directory of l, with a bit that says whether l is truncated. appendCursor appends the rest.
 func (l backlink) appendDir(b []byte) []byte {
 	return wire.AppendUint(b, uint64(l.dir)<<1|uint64(l.cursor>>63))
@@ -81,8 +87,7 @@ func (l backlink) findDentry(r stateReader, ino Ino, known []backlink) (found st
 		return found, err
 	}
 
-	// The first 12 bytes of the key end with the 16 bits of the cursor that a truncated backlink has.
-	err = scan(r, key[:12:12], key, func(k, b []byte) (more bool, err error) {
+	err = scan(r, l.truncatedPrefix(), key, func(k, b []byte) (more bool, err error) {
 		e, err := decodeDent(DirCursor(uint64At(k, 10)), b)
 		if e.ino == ino && !slices.Contains(known, backlink{LiveIno(l.dir), e.cursor}) {
 			found = e

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/mem"
 	"dfs/cluster/level"
 	"dfs/fs/acl"
@@ -25,7 +26,11 @@ type closingDrive struct {
 }
 
 func newClosingDrive(t *testing.T, formatLevel uint32) *closingDrive {
-	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Level: formatLevel})
+	return newClosingDriveOn(t, mem.New(), formatLevel)
+}
+
+func newClosingDriveOn(t *testing.T, store kv.Store, formatLevel uint32) *closingDrive {
+	local, err := metatest.NewLocal(store, metatest.LocalOptions{Level: formatLevel})
 	d := &closingDrive{Local: local, t: t}
 	d.must(err)
 	return d

@@ -24,6 +24,7 @@ type tombstone struct {
 	successors []Ino // the inodes that have replaced it, or have taken its name since
 	// vacancy is the hash of its last name while no other inode has taken that name, and otherwise 0.
 	vacancy DirCursor
+	names   []DirCursor // the hashes of its names in snapshots, since level.Level28 (snapshot_tombstone_names.go)
 }
 
 // lastState is the permissions and the directory of an inode when it lost its last name.
@@ -48,6 +49,7 @@ const (
 	referenceKind   = 'r'
 	vacancyKind     = 'v'
 	predecessorKind = 'p'
+	namesakeKind    = 'n'
 )
 
 func tombstonePrefix() []byte     { return append(keyPrefix('I'), tombstoneKind) }
@@ -67,18 +69,23 @@ func vacancyKey(dir Ino, nameHash DirCursor) []byte {
 
 func (t *tombstone) fields(f *wire.FieldCodec) {
 	wire.Byte(f, &t.typ)
-	wire.List(f, &t.lastStates, lastStatesMax, func(s *lastState) {
-		wire.Uints(f, &s.dir)
-		wire.Uint32s(f, &s.perms.UID, &s.perms.GID, &s.perms.Mode)
-		wire.List(f, (*[]acl.Entry)(&s.perms.List), acl.BytesMax, func(e *acl.Entry) {
-			tagAndPerm := uint32(e.Tag)<<3 | uint32(e.Perm)
-			wire.Uint32s(f, &tagAndPerm, &e.ID)
-			e.Tag = acl.Tag(tagAndPerm >> 3)
-			e.Perm = uint16(tagAndPerm & 7)
-		})
-	})
+	wire.List(f, &t.lastStates, lastStatesMax, func(s *lastState) { s.fields(f) })
 	wire.List(f, &t.successors, successorsMax, func(ino *Ino) { wire.Uints(f, ino) })
 	wire.Uints(f, &t.vacancy)
+	if f.More(len(t.names) > 0) {
+		wire.List(f, &t.names, tombstoneNamesMax, func(name *DirCursor) { wire.Uints(f, name) })
+	}
+}
+
+func (s *lastState) fields(f *wire.FieldCodec) {
+	wire.Uints(f, &s.dir)
+	wire.Uint32s(f, &s.perms.UID, &s.perms.GID, &s.perms.Mode)
+	wire.List(f, (*[]acl.Entry)(&s.perms.List), acl.BytesMax, func(e *acl.Entry) {
+		tagAndPerm := uint32(e.Tag)<<3 | uint32(e.Perm)
+		wire.Uint32s(f, &tagAndPerm, &e.ID)
+		e.Tag = acl.Tag(tagAndPerm >> 3)
+		e.Perm = uint16(tagAndPerm & 7)
+	})
 }
 
 // getTombstone returns the tombstone of an inode, or nil.
@@ -132,7 +139,12 @@ func (a *opApplier) leaveTombstone(n, dir *loadedInode, e TrashEntry) error {
 	if err != nil {
 		return err
 	}
-	t := tombstone{typ: n.Type, lastStates: []lastState{{perms, dir.Ino}}}
+	nameHash := firstCursor(dir.hasFoldedKeys, e.Name)
+	names, err := a.namesInSnapshots(n.Ino, nameHash)
+	if err != nil {
+		return err
+	}
+	t := tombstone{typ: n.Type, lastStates: []lastState{{perms, dir.Ino}}, names: names}
 
 	// A file that was moved aside has a successor under its former name.
 	if ino := n.saveTracking.successor; ino != 0 {
@@ -149,7 +161,7 @@ func (a *opApplier) leaveTombstone(n, dir *loadedInode, e TrashEntry) error {
 	if e.Successor != 0 {
 		t = t.withSuccessor(e.Successor)
 	} else {
-		t.vacancy = firstCursor(dir.hasFoldedKeys, e.Name)
+		t.vacancy = nameHash
 		if err := a.tx.Set(vacancyKey(dir.Ino, t.vacancy), appendUint64(nil, uint64(n.Ino))); err != nil {
 			return err
 		}
@@ -203,7 +215,7 @@ func (a *opApplier) replaceTombstone(ino Ino, old, t *tombstone) (err error) {
 	if key := old.vacancyKey(); key != nil && !slices.Equal(key, t.vacancyKey()) {
 		err = cmp.Or(err, a.endVacancy(key, ino))
 	}
-	err = cmp.Or(err, a.indexDirSuccessors(ino, old, t))
+	err = cmp.Or(err, a.indexDirSuccessors(ino, old, t), a.indexNames(ino, old, t))
 
 	a.history.bytesWritten += keyBytes * (2 + len(before) + len(after))
 	if t == nil {

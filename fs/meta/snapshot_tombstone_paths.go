@@ -111,6 +111,9 @@ func (a *opApplier) recordHeir(n, dir *loadedInode, name string, movedTo Ino) er
 	if err != nil || (n.Nlink == 0 && deniesNobody(perms, n.Type)) {
 		return err
 	}
+	if may, err := a.mayChangePredecessors(&n.Inode, perms, name); err != nil || !may {
+		return err
+	}
 
 	search := predecessorSearch{applier: a}
 	predecessors, err := search.ofName(&dir.Inode, name, n.Type)
@@ -133,6 +136,11 @@ func (a *opApplier) recordHeir(n, dir *loadedInode, name string, movedTo Ino) er
 		if err != nil {
 			return err
 		}
+
+		// The history of a name may also have an inode that no snapshot has, if an earlier version was pruned.
+		if !old.hasName(name) {
+			continue
+		}
 		if t := old.withHeir(&n.Inode, lastState{perms, movedTo}); t != nil {
 			if err := a.replaceTombstone(ino, old, t); err != nil {
 				return err
@@ -151,13 +159,9 @@ func deniesNobody(perms acl.FilePerms, typ InodeType) bool {
 	return perms.Mode&bits == bits && len(perms.List) == 0
 }
 
-// withHeir returns a copy of t that also requires the rights to an heir, or nil if t is nil or does so already. s is
-// the heir's state; if it has no directory, that of t is used.
+// withHeir returns a copy of t that also requires the rights to an heir, or nil if t does so already. s is the heir's
+// state; if it has no directory, that of t is used.
 func (t *tombstone) withHeir(heir *Inode, s lastState) *tombstone {
-	if t == nil {
-		return nil
-	}
-
 	// One place among the successors stays free for the inode that fills a vacancy.
 	if heir.Nlink > 0 && len(t.successors) < successorsMax-1 {
 		next := t.withSuccessor(heir.Ino)
@@ -333,17 +337,26 @@ func (s *predecessorSearch) addDeleted(found, inos []Ino) ([]Ino, error) {
 // first. first is the first cursor of that hash.
 func (a *opApplier) formerInodesAt(dir Ino, first DirCursor, typ InodeType) (inos []Ino, _ error) {
 	key := dentKey(dir, first)
-	err := scan(a.tx, historyKey(key[:len(key)-1]), nil, func(k, b []byte) (bool, error) {
+	err := a.eachFormerEntry(key[:len(key)-1], func(e storedDentry) {
+		if e.typ == typ {
+			inos = append(inos, e.ino)
+		}
+	})
+	slices.Reverse(inos)
+	return inos, err
+}
+
+// eachFormerEntry calls fn with the entries that the history has for the keys of dentries with a prefix.
+func (a *opApplier) eachFormerEntry(prefix []byte, fn func(storedDentry)) error {
+	return scan(a.tx, historyKey(prefix), nil, func(k, b []byte) (bool, error) {
 		version, err := decodeVersion(a.tx, k, b)
 		if err != nil {
 			return false, err
 		}
-		entry, err := decodeDent(first, version.value)
-		if entry.ino != 0 && entry.typ == typ {
-			inos = append(inos, entry.ino)
+		entry, err := decodeDent(DirCursor(uint64At(k, 11)), version.value)
+		if entry.ino != 0 {
+			fn(entry)
 		}
 		return err == nil, err
 	})
-	slices.Reverse(inos)
-	return inos, err
 }

@@ -115,7 +115,7 @@ func TestHeirsAreNotRecordedBelowTheirLevel(t *testing.T) {
 	d.run(replacements["removed, renamed"] + "chmod 600 top/d/sub/f; rm top/d/sub/f")
 
 	d.requireClosed(d.stat("top/.snapshots/s/d/sub/f"), false)
-	if n := d.countKeys("Ip"); n != 0 {
+	if n := d.countKeys("Ip") + d.countKeys("In"); n != 0 {
 		t.Errorf("%d keys of predecessors below their level", n)
 	}
 }
@@ -149,7 +149,7 @@ func TestFullTombstoneStillCloses(t *testing.T) {
 	d.requireClosed(file, true)
 }
 
-// No step opens anything, so a file that is closed must stay closed.
+// A file that is closed must stay closed, unless a readable file at its path is moved out of a closed directory.
 func TestReplacementsNeverReopenAFile(t *testing.T) {
 	rng := testenv.Rand(t)
 	steps := []string{
@@ -173,6 +173,9 @@ func TestReplacementsNeverReopenAFile(t *testing.T) {
 			step := strings.ReplaceAll(steps[rng.IntN(len(steps))], "NEW", fmt.Sprint(i))
 			for command := range strings.SplitSeq(step, ";") {
 				history += command + ";"
+				if strings.HasPrefix(command, "mv top/d/sub/f ") && d.stat("top/d/sub").Mode == 0o700 {
+					wasClosed = wasClosed && d.stat("top/d/sub/f").Mode == 0o600
+				}
 				d.run(command)
 				if rng.IntN(4) == 0 {
 					pruner.prune()

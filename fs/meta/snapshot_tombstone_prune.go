@@ -15,7 +15,7 @@ const pruneTombstonesMax = DropMax / 2
 // tombstoneOfKey returns the inode whose tombstone may have become unneeded by a write or deletion of k, or 0.
 func tombstoneOfKey(k string) Ino {
 	switch kind := kindOfKey(k); {
-	case kind == 'H' && k[2] == 'i', kind == 'I' && k[2] != vacancyKind:
+	case kind == 'H' && k[2] == 'i', kind == 'I' && k[2] != vacancyKind && k[2] != namesakeKind:
 		return Ino(uint64At([]byte(k), 3))
 	}
 	return 0

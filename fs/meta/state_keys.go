@@ -73,6 +73,7 @@ import (
 //	'I' 'r' target ino           nothing: the tombstone of ino refers to target
 //	'I' 'v' dir cursor           vacancy: the inode that was last deleted under a name that is still free
 //	'I' 'p' dir ino              nothing: the tombstone of ino has the directory dir as a successor
+//	'I' 'n' type name perms ino  nothing: hashes of a name that ino has in snapshots, and of its last permissions
 //
 // The blocks of a shard that files name are counted once, under 's' with a peer of zeros.
 //
