@@ -151,6 +151,9 @@ func mountSettings(options []string, sloppy bool) (flags []string, err error) {
 		switch {
 		case option == "" || slices.Contains(ignoredMountOptions, name) || strings.HasPrefix(name, "x-") ||
 			name == "comment":
+		case option == "remount":
+			return nil, cli.Hint(fault.New("mount", fault.Invalid, "%s cannot remount a drive", mountHelperName),
+				"mount -i -o remount,ro DIR, or mount -i -o remount,rw DIR")
 		case option == "ro":
 			flags = append(flags, "--read-only=true")
 		case flag != nil && name != "data" && name != "mount" && name != "no-mount" &&

@@ -17,6 +17,7 @@ import (
 	"dfs/cmd/internal/host/peerdir"
 	"dfs/fs/mount"
 	"dfs/fs/mount/mounttest"
+	"dfs/net/fault"
 )
 
 // fakeSystemctlScript replaces the real program. It has one unit, runs it as its text says, and records its arguments.
@@ -232,6 +233,9 @@ func TestMountHelperTranslatesOrRejectsOptions(t *testing.T) {
 	}
 	if got, err := mountSettings([]string{"unknown"}, true); err != nil || len(got) > 0 {
 		t.Errorf("a sloppy mount: %v, %v", got, err)
+	}
+	if _, err := mountSettings([]string{"ro", "remount"}, true); !strings.Contains(fault.NextStep(err), "mount -i") {
+		t.Errorf("a remount gives %v with the hint %q, want one with -i", err, fault.NextStep(err))
 	}
 
 	for value, valid := range map[string]bool{"wait": true, "maybe": false} {
