@@ -9,6 +9,8 @@ import (
 	"path"
 	"path/filepath"
 	"runtime"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -19,6 +21,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/mounttab"
 	"dfs/cmd/internal/web/dashboard"
+	"dfs/fs/meta"
 	"dfs/net/drafts"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
@@ -140,8 +143,11 @@ func (l fileLocation) addHint(c *cobra.Command, err error) error {
 	case fault.Canceled:
 		return cli.Hint(errCopyInterrupted, "the same command begins again")
 	case fault.ReadOnly:
+		if slices.Contains(strings.Split(l.drivePath(), "/"), meta.SnapshotsName) {
+			return cli.Hint(err, "use a path outside of snapshots")
+		}
 		return cmp.Or(l.withUnreadyReason(c.Context(), err),
-			cli.Hint(err, "use a path outside of snapshots, or see dfsctl status"))
+			cli.Hint(err, "check whether the drive is mounted read-only, or see dfsctl status"))
 	case fault.Quota:
 		return cli.Hint(err, "remove files, or raise the limit that dfsctl quota list shows")
 	case fault.NameTooLong:
