@@ -77,6 +77,10 @@ func (s *Spec) allowBare(rules landlockRuleset) {
 		allow(name, readRights)
 	}
 
+	if _, err := os.Stat(s.Helper); err == nil {
+		rules.allow(s.Helper, readRights&^unix.LANDLOCK_ACCESS_FS_READ_DIR)
+	}
+
 	allow("/dev", devRights)
 	allow("/tmp", writeRights) // many programs ignore TMPDIR
 	allow(s.Bare, writeRights)

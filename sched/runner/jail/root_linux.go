@@ -43,7 +43,7 @@ func (s *syscallScript) buildRoot(spec *Spec, mounts hostMounts, files systemFil
 	s.call(unix.SYS_MOUNT, "", "/", "", unix.MS_REC|unix.MS_SLAVE)
 
 	binds := s.openBinds(spec, mounts.bindFDs)
-	extraMounts := s.openExtraMounts(spec)
+	extraMounts := append(s.openExtraMounts(spec), s.openHelper(spec, mounts.helperFD)...)
 	size, inodes := spec.ScratchLimits(spec.RlimitOnly)
 	size += int64(len(files.hosts) + len(files.passwd)) // a list that blocks advertisements has megabytes
 

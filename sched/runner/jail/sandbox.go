@@ -79,6 +79,10 @@ type Spec struct {
 	// its name in /usr/bin. With Bare, the caller stores them, and they hide nothing.
 	Scripts map[string][]byte
 
+	// Helper is the path on the machine of one more file that the program may execute, at HelperPath; only on Linux.
+	// Unlike Scripts, it is not copied into the task's memory. It is left out if it cannot be opened.
+	Helper string
+
 	// OnAbort is called, maybe twice, if a process has written a line to AbortFile; only on Linux. It may be nil.
 	OnAbort func(line string)
 
@@ -115,6 +119,14 @@ func (s *Spec) TempDir() string {
 		return filepath.Join(s.Bare, "tmp")
 	}
 	return "/tmp"
+}
+
+// HelperPath returns the path of Spec.Helper as the program sees it.
+func (s *Spec) HelperPath() string {
+	if s.Bare != "" {
+		return s.Helper
+	}
+	return "/task-bin/.dfs"
 }
 
 // AbortFile is a file in Spec.Home; see Spec.OnAbort.

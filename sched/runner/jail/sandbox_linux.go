@@ -276,6 +276,7 @@ type hostMounts struct {
 	bindFDs    []int // of Binds and Drive; nil: process 1 opens them
 	settings   machineSettings
 	settingFDs map[string]int // for some of settings.paths, see ownerlessMounter
+	helperFD   int            // of Spec.Helper; 0: process 1 opens it
 }
 
 // openMounts returns mounts that the caller must close, also after an error.
@@ -289,6 +290,7 @@ func (s *Spec) openMounts(binary string) (mounts hostMounts, err error) {
 	if forRoot && canSetGroups() {
 		mounts.settingFDs = ownerless.openTrees(binary, mounts.settings.paths)
 	}
+	mounts.helperFD = s.openHelperTree()
 	mounts.bindFDs, err = s.openBindTrees()
 	return mounts, err
 }
@@ -302,11 +304,17 @@ func (m hostMounts) renumbered(pass func(fd int) int) hostMounts {
 	for name, fd := range m.settingFDs {
 		passed.settingFDs[name] = pass(fd)
 	}
+	if m.helperFD != 0 {
+		passed.helperFD = pass(m.helperFD)
+	}
 	return passed
 }
 
 func (m hostMounts) close() {
 	closeAll(m.bindFDs)
+	if m.helperFD != 0 {
+		unix.Close(m.helperFD)
+	}
 	for _, fd := range m.settingFDs {
 		unix.Close(fd)
 	}
