@@ -100,7 +100,7 @@ func (r *Runner) runNative(p *Process) Outcome {
 	}
 
 	if job.Slurm {
-		if err := p.addSlurmCommands(&spec); err != nil {
+		if err := p.addSlurmCommands(&spec, r.opts.Binary); err != nil {
 			return refusal(fault.Text(err))
 		}
 	}

@@ -8,23 +8,32 @@ import (
 
 	"dfs/sched/runner/jail"
 	"dfs/sched/slurm"
+	"dfs/sched/slurm/jobcmd"
 )
 
-// addSlurmCommands lets a job script find srun and its relatives. It comes after all else that sets spec.Env.
-func (p *Process) addSlurmCommands(spec *jail.Spec) error {
-	shell := "/bin/sh"
-	if _, err := os.Stat("/bin/bash"); err == nil {
-		shell = "/bin/bash -p" // dash would drop exported functions; -p keeps bash from running them, or BASH_ENV
+// addSlurmCommands lets a job script find srun and its relatives, which binary implements. It comes after all else that
+// sets spec.Env.
+func (p *Process) addSlurmCommands(spec *jail.Spec, binary string) error {
+	spec.Helper = binary
+	if binary == "/proc/self/exe" { // a task needs the path of the file
+		var err error
+		if spec.Helper, err = os.Executable(); err != nil {
+			return err
+		}
 	}
 
 	root := spec.Bare + "/"
 	dir := path.Join(root, "task-bin")
 	profile := path.Join(root, "etc/profile.d/slurm.sh")
-	script := slurm.CommandScript(shell, path.Join(spec.Home(), jail.AbortFile), path.Join(spec.Home(), ".srun-step-"))
+	job := jobcmd.Job{
+		CPUs:      max(spec.CPUs, 1),
+		StateDir:  path.Join(spec.Home(), ".srun"),
+		AbortFile: path.Join(spec.Home(), jail.AbortFile),
+	}
 
 	spec.Scripts = map[string][]byte{profile: slurm.Profile(dir)}
 	for _, name := range slurm.Commands {
-		spec.Scripts[path.Join(dir, name)] = script
+		spec.Scripts[path.Join(dir, name)] = job.Script(spec.HelperPath(), name)
 	}
 	spec.OnAbort = p.abort
 

@@ -1,28 +1,14 @@
 package slurm
 
 import (
-	_ "embed"
 	"fmt"
 	"strings"
 
 	"dfs/net/shell"
 )
 
-//go:embed srun.sh
-var commandScript string
-
-// Commands are the commands of Slurm that a job finds in its PATH. CommandScript is the text of each.
-var Commands = []string{"srun", "sbatch", "salloc"}
-
-// CommandScript returns a script for the shell at shellPath. If it cannot do as it is asked, it appends the reason to
-// abortFile, and waits to be killed. It numbers steps by creating files whose paths begin with stepPrefix.
-func CommandScript(shellPath, abortFile, stepPrefix string) []byte {
-	return []byte(strings.NewReplacer(
-		"#!/bin/sh", "#!"+shellPath,
-		"@ABORT_FILE@", shell.Quote(abortFile),
-		"@STEP_PREFIX@", shell.Quote(stepPrefix),
-	).Replace(commandScript))
-}
+// Commands are the commands of Slurm that a job finds in its PATH. Package jobcmd implements them.
+var Commands = []string{"srun", "scontrol", "sbatch", "salloc"}
 
 // Profile returns a start-up file for shells. It puts dir, which has the Commands, back into a PATH that a login has
 // reset. bash also finds them after the script itself has replaced PATH. The redirection hides the file from "bash -x".

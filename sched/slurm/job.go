@@ -71,15 +71,9 @@ func (j *Job) ignore(option string) {
 	}
 }
 
-// rule says how to read an option.
-type rule struct {
-	isSwitch bool                           // it takes no value, or one only after "="
-	set      func(*Job, string) (err error) // nil: the option is ignored
-}
-
 // rules has the options of sbatch that dfs knows. It ignores only those that choose among machines and queues, or
 // report on the job. All others could change the result.
-var rules = map[string]rule{
+var rules = map[string]rule[Job]{
 	"array":         {set: setArray},
 	"chdir":         {set: setDir},
 	"workdir":       {set: setDir}, // the former name

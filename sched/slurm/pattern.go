@@ -29,6 +29,13 @@ const (
 	Node    Symbol = "N"
 )
 
+// The symbols that only srun fills in.
+const (
+	stepNumber Symbol = "s"
+	taskNumber Symbol = "t"
+	nodeNumber Symbol = "n"
+)
+
 // NoIndex is the Index of a job outside an array.
 const NoIndex = 1<<32 - 2
 
@@ -71,11 +78,14 @@ func (p Pattern) WithText(symbol Symbol, text string) Pattern {
 
 // WithNumber fills in a symbol, with as many digits as it asks for.
 func (p Pattern) WithNumber(symbol Symbol, n uint64) Pattern {
+	return p.replace(symbol, func(digits string) Pattern { return Pattern(padNumber(n, digits)) })
+}
+
+// padNumber pads n with zeros to the width in digits.
+func padNumber(n uint64, digits string) string {
 	const widthMax = 10
-	return p.replace(symbol, func(digits string) Pattern {
-		width, _ := strconv.Atoi(digits) // no digits give 0, and too many the largest int
-		return Pattern(fmt.Sprintf("%0*d", min(width, widthMax), n))
-	})
+	width, _ := strconv.Atoi(digits) // no digits give 0, and too many the largest int
+	return fmt.Sprintf("%0*d", min(width, widthMax), n)
 }
 
 // WithSymbol replaces one symbol by another.

@@ -1,6 +1,6 @@
 // Package slurm reads job scripts for the cluster scheduler Slurm, by the rules of its command sbatch. Parse finds the
 // options in a script's #SBATCH lines, and Script.Job says what they ask for. A Pattern is a file name such as
-// "%x-%j.out".
+// "%x-%j.out". ParseStep reads the arguments of srun with the same parser.
 //
 // An option that dfs can neither obey nor safely ignore is an error that names its line.
 package slurm
@@ -106,7 +106,7 @@ func Parse(text string) *Script {
 	return s
 }
 
-// addOptions reads the arguments of one line, as getopt_long does.
+// addOptions reads the arguments of one line.
 func (s *Script) addOptions(line Line, arguments string) error {
 	words, err := splitWords(arguments)
 	if err != nil {
@@ -114,60 +114,21 @@ func (s *Script) addOptions(line Line, arguments string) error {
 	}
 
 	for len(words) > 0 {
-		word := words[0]
-		words = words[1:]
-
-		var name, value string
-		var hasValue bool
-		switch {
+		switch word := words[0]; {
 		case strings.EqualFold(word, "hetjob"), strings.EqualFold(word, "packjob"):
 			return errOneNode
-		case strings.HasPrefix(word, "--"):
-			name, value, hasValue = strings.Cut(word[2:], "=")
-			name = longName(name)
-		case len(word) > 1 && word[0] == '-':
-			name = namesByLetter[word[1]]
-			value = word[2:]
-			hasValue = value != ""
-			if hasValue && name != "" && rules[name].isSwitch { // more letters follow, as in -Qv
-				words = slices.Insert(words, 0, "-"+value)
-				value = ""
-			}
-		default:
+		case !isOption(word):
 			return fmt.Errorf("%q is no option", word)
 		}
 
-		if name == "" {
-			return fmt.Errorf("dfs cannot obey %q", word)
+		o := option{line: line}
+		o.name, o.value, words, err = readOption(words, rules, namesByLetter)
+		if err != nil {
+			return err
 		}
-		if !hasValue && !rules[name].isSwitch {
-			if len(words) == 0 {
-				return fmt.Errorf("--%s needs a value", name)
-			}
-			value = words[0]
-			words = words[1:]
-		}
-		s.options = append(s.options, option{name, value, line})
+		s.options = append(s.options, o)
 	}
 	return nil
-}
-
-// longName returns the option that has this name or alone begins with it, or "".
-func longName(prefix string) (name string) {
-	if _, ok := rules[prefix]; ok {
-		return prefix
-	}
-
-	for candidate := range rules {
-		if !strings.HasPrefix(candidate, prefix) {
-			continue
-		}
-		if name != "" {
-			return ""
-		}
-		name = candidate
-	}
-	return name
 }
 
 // splitWords splits text at spaces, up to a comment. Quotes and backslashes protect characters. Nothing is expanded.

@@ -15,6 +15,9 @@ const (
 	SubmitDirVariable = "SLURM_SUBMIT_DIR"
 )
 
+// exclusiveVariable tells srun that the job has asked for all CPUs of its node.
+const exclusiveVariable = "DFS_SLURM_EXCLUSIVE"
+
 var (
 	firstStep         = regexp.MustCompile(`:0*(\d+)`)
 	planeDistribution = regexp.MustCompile(`(?i)^plane=(\d+)`)
@@ -69,7 +72,7 @@ func (s *Script) Variables(job Job) (variables []string) {
 			}
 		case "exclusive": // for srun; with a value, the job does not get all CPUs of its node
 			if o.value == "" {
-				values["DFS_SLURM_EXCLUSIVE"] = "1"
+				values[exclusiveVariable] = "1"
 			}
 		case "mem-bind":
 			maps.Copy(values, memoryBindingVariables(o.value))
