@@ -27,14 +27,6 @@ func hashPerms(perms acl.FilePerms) uint64 {
 	return uint64At(sum[:], 0) >> 1
 }
 
-// hasName reports whether the inode of t has this name in a snapshot. t may be nil.
-func (t *tombstone) hasName(name string) bool {
-	if t == nil {
-		return false
-	}
-	return slices.Contains(t.names, firstCursor(true, name)) || slices.Contains(t.names, firstCursor(false, name))
-}
-
 // namesakeKeys returns the keys of the index for t, the tombstone of ino. t may be nil.
 func (t *tombstone) namesakeKeys(ino Ino) (keys [][]byte) {
 	if t == nil || len(t.names) == 0 {

@@ -137,10 +137,6 @@ func (a *opApplier) recordHeir(n, dir *loadedInode, name string, movedTo Ino) er
 			return err
 		}
 
-		// The history of a name may also have an inode that no snapshot has, if an earlier version was pruned.
-		if !old.hasName(name) {
-			continue
-		}
 		if t := old.withHeir(&n.Inode, lastState{perms, movedTo}); t != nil {
 			if err := a.replaceTombstone(ino, old, t); err != nil {
 				return err
@@ -285,7 +281,7 @@ func (s *predecessorSearch) under(liveDir *Inode, deletedDirs []Ino, name string
 
 	var found []Ino
 	for _, place := range places {
-		former, err := s.applier.formerInodesAt(place.dir, place.cursor, typ)
+		former, err := s.applier.inodesInSnapshotsAt(place, typ)
 		if err == nil {
 			found, err = s.addDeleted(found, former)
 		}
@@ -331,6 +327,29 @@ func (s *predecessorSearch) addDeleted(found, inos []Ino) ([]Ino, error) {
 		}
 	}
 	return found, nil
+}
+
+// inodesInSnapshotsAt is formerInodesAt without the inodes that had the name only between snapshots. The history of a
+// name gets such an inode if its previous version was pruned. The versions of an inode are exact, so they decide.
+func (a *opApplier) inodesInSnapshotsAt(place backlink, typ InodeType) (inos []Ino, _ error) {
+	former, err := a.formerInodesAt(place.dir, place.cursor, typ)
+	if err != nil {
+		return nil, err
+	}
+
+	mayLeadToPlace := func(l backlink) bool {
+		return l == (backlink{}) || slices.Equal(l.truncatedPrefix(), place.truncatedPrefix())
+	}
+	for _, ino := range former {
+		links, err := a.backlinksInHistory(ino)
+		if err != nil {
+			return nil, err
+		}
+		if slices.ContainsFunc(links, mayLeadToPlace) {
+			inos = append(inos, ino)
+		}
+	}
+	return inos, nil
 }
 
 // formerInodesAt returns the inodes of a type that the history has in dir under the names with one hash, the newest

@@ -236,6 +236,19 @@ func TestPruningReadsOnlyNewTombstones(t *testing.T) {
 	}
 }
 
+// After pruning, the history of the name a/f has the file from b, although no snapshot has it there.
+func TestFileThatHadANameOnlyBetweenSnapshotsGetsNoHeirThere(t *testing.T) {
+	d := newClosingDrive(t, level.Newest)
+	d.run("mkdir 755 top; mkdir 755 top/b; touch 644 top/b/f; snapshot top/s")
+	file := d.stat("top/.snapshots/s/b/f")
+	d.run("mkdir 755 top/a; touch 644 top/a/f; swap top/a/f top/b/f")
+	d.newPruner().prune()
+
+	d.run("mv top/a/f top/b/f; rm top/b/f; touch 600 top/a/f; rm top/a/f")
+
+	d.requireClosed(file, false)
+}
+
 // Two drives get the same random commands, and only one of them is pruned.
 func TestPruningOfTombstonesChangesNoVerdict(t *testing.T) {
 	rng := testenv.Rand(t)
