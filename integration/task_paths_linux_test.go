@@ -24,8 +24,8 @@ func TestTaskPathsExposeOnlySafePathsReadOnly(t *testing.T) {
 chmod -R a+rwX .; chmod 700 closed; ln -s v1 conda; ln -s `+p.Data+" data")
 	runPrefix := "D=" + dir + "; dfsctl run --confidential -- " // on this peer
 	ann.run(runPrefix+"cat $D/conda/f", 1, "config set task-paths")
-	root.run("dfsctl run --network -- python3 -c 'import socket; socket.socket(socket.AF_UNIX)'", 1,
-		"a unix socket because of --network")
+	root.run(`dfsctl run --network -- python3 -c 'from socket import *; create_server("/s", family=AF_UNIX)'`, 1,
+		"with --network, the sandbox refuses unix sockets")
 
 	for _, path := range []string{"/", "/etc", "/var/lib/", "/etc/dfs/x", "/proc/1", "/tmp", "opt", dir + "/data",
 		p.Data + "/tasks", filepath.Dir(p.Data), p.Path("ann")} {

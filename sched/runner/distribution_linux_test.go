@@ -43,6 +43,10 @@ mvn -B -o validate; test ! -e /etc/maven/settings.xml`, "BUILD SUCCESS"},
 gradle -g . --no-daemon --offline a`, "42"},
 	{"PHP", "bin/php", `php -m`, "ctype"},
 	{"clang", "bin/clang", `echo 'int main() { return 7; }' >a.c; clang a.c; ./a.out || echo "code $?"`, "code 7"},
+	{"Open MPI", "bin/mpirun.openmpi", `test "$(mpirun.openmpi --oversubscribe -n 2 echo hi 2>&1 | xargs)" = "hi hi"
+echo clean`, "clean"},
+	{"mpi4py", "lib/python3/dist-packages/mpi4py", `mpirun --oversubscribe -n 2 python3 -c 'from mpi4py import MPI
+MPI.COMM_WORLD.bcast(bytes(4 << 20))' >log 2>&1; cat log; test ! -s log; echo clean`, "clean"},
 	{"lscpu", "bin/lscpu", `lscpu`, "Core(s) per"},
 }
 
@@ -50,6 +54,7 @@ func TestCommonDistributionProgramsRunInSandbox(t *testing.T) {
 	testenv.NeedAll(t, "it starts large programs")
 	r := startSandboxRunner(t)
 	env := ProgramEnvironment{Env: []string{"PATH=/usr/bin:/bin"}, Dir: "/tmp"} // files in the home would be a failure
+	env.Hostname = "peer-task-1"
 	if os.Getuid() == 0 {
 		env.As = &Identity{UID: 54321, GID: 54321} // its account is on another machine
 	}

@@ -70,6 +70,9 @@ type Code = protocol.Code
 // ProgramEnvironment is the part of the machine that a program sees.
 type ProgramEnvironment = jail.ProgramEnvironment
 
+// FileLimit is a limit on open files.
+type FileLimit = jail.FileLimit
+
 // TerminalSize is the size of a terminal.
 type TerminalSize struct{ Columns, Rows uint16 }
 

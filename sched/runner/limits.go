@@ -48,8 +48,14 @@ func explainLimits(out *Outcome, spec *jail.Spec, exit jail.ExitInfo, lastOutput
 		appendHint("a task's /tmp holds at most %s together with its home: --memory gives it more, and "+useDrive,
 			formatExactSize(size))
 	}
-	if mentions("too many open files") {
-		appendHint("a process of a task may have %d open files: ulimit -n %d in the task allows more",
-			jail.OpenFiles, jail.OpenFilesMax)
+
+	switch files := exit.OpenFiles; {
+	case files.Hard == 0 || !mentions("too many open files"):
+	case files.Soft < files.Hard:
+		appendHint("a process of this task may have %d open files: ulimit -n %d in the task allows more",
+			files.Soft, files.Hard)
+	default:
+		appendHint("a process of this task may have %d open files: that is the hard limit of its submitter, "+
+			"or of dfs on this machine", files.Hard)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -259,10 +260,11 @@ func TestHostMountsAreReadOnlyInSandbox(t *testing.T) {
 		t.Fatalf("%+v %s", outcome, output.String())
 	}
 
+	ownMounts := []string{"/tmp", "/var/tmp", jail.HomeDir, jail.WorkDir, "/dev/pts"}
 	for line := range strings.Lines(output.String()) {
 		fields := strings.Fields(line)
-		if mountPoint, flags := fields[4], fields[5]; mountPoint != "/tmp" && mountPoint != jail.HomeDir &&
-			mountPoint != jail.WorkDir && mountPoint != "/dev/pts" && !strings.HasPrefix(flags, "ro,nosuid") {
+		if mountPoint, flags := fields[4], fields[5]; !slices.Contains(ownMounts, mountPoint) &&
+			!strings.HasPrefix(flags, "ro,nosuid") {
 			t.Errorf("%s is mounted with %s", mountPoint, flags)
 		}
 	}

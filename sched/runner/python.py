@@ -234,11 +234,14 @@ class Workers:
         return spec
 
     def avoid_server(self, context):
-        import socket
-        try:
-            socket.socket(socket.AF_UNIX).close()
-        except PermissionError:  # the task has the network, so a fork server could not listen
-            context.ForkServerProcess._Popen = staticmethod(context.SpawnProcess._Popen)
+        start = context.ForkServerProcess._Popen
+
+        def start_or_spawn(process):
+            try:
+                return start(process)
+            except PermissionError:  # with the network, a fork server cannot listen in a TMPDIR on the drive
+                return context.SpawnProcess._Popen(process)
+        context.ForkServerProcess._Popen = staticmethod(start_or_spawn)
 
     def pass_prelude(self, util):
         start, script = util.spawnv_passfds, self.script

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -246,6 +247,27 @@ if __name__ == "__main__":
 		})
 		if text != "{0}\n{0}\n{0}\n" {
 			t.Errorf("network %v: %s %+v", network, text, outcome)
+		}
+	}
+}
+
+func TestFileLimitEndsAtHardLimitOfRunner(t *testing.T) {
+	var own syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &own); err != nil {
+		t.Fatal(err)
+	}
+
+	r := startSandboxRunner(t)
+	for asked, want := range map[FileLimit]string{
+		{Soft: 100, Hard: 200}:                 "100 200\n",
+		{Soft: own.Max + 1, Hard: own.Max + 2}: fmt.Sprintln(own.Max, own.Max),
+	} {
+		got, outcome := runForOutput(t, r, Job{
+			Command:            []string{"sh", "-c", "echo $(ulimit -Sn) $(ulimit -Hn)"},
+			ProgramEnvironment: ProgramEnvironment{OpenFiles: asked},
+		})
+		if got != want {
+			t.Errorf("limit %v: got %q, want %q: %+v", asked, got, want, outcome)
 		}
 	}
 }

@@ -110,8 +110,8 @@ func (x *SubcommandFactory) hiddenFileNote(req *control.TaskAsk, peer, messages 
 
 func refusedSocketNote(req *control.TaskAsk, messages string) string {
 	messages = strings.ToLower(messages)
-	if !req.Network || !strings.Contains(messages, "not permitted") || !strings.Contains(messages, "socket") {
+	if !req.Network || !strings.Contains(messages, "permission denied") || !strings.Contains(messages, "socket") {
 		return ""
 	}
-	return "the sandbox refuses a unix socket because of --network; leave that flag out if the task can do without"
+	return "with --network, the sandbox refuses unix sockets with abstract names, or outside the task's own /tmp"
 }

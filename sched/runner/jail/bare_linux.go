@@ -95,7 +95,8 @@ func (s *Spec) allowBare(rules landlockRuleset) {
 
 // bareFilter allows all sockets, because nothing tells the program's own from those of the machine.
 var bareFilter = sync.OnceValues(func() ([]unix.SockFilter, error) {
-	return kernelFilter(append(sandboxCalls(true), syscallRule{nr: unix.SYS_SOCKET}, syscallRule{nr: unix.SYS_CONNECT}))
+	sockets := []uint32{unix.SYS_SOCKET, unix.SYS_SOCKETPAIR, unix.SYS_CONNECT, unix.SYS_BIND}
+	return kernelFilter(append(programCalls(), allowAll(sockets)...))
 })
 
 // killBare makes the first process kill all others. If it were killed itself, they would go on.

@@ -4,22 +4,23 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"os"
 	"os/signal"
 	"path"
+	"slices"
 	"strings"
 	"unsafe"
 
-	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
+
+	"dfs/net/procstat"
 )
 
-// A program without access to the network may still use sockets among its own processes. But the name of a unix socket
-// is a file, so a service outside the sandbox could listen in a directory that the program sees. The kernel has no rule
-// that forbids connecting to such a socket. So a process in the sandbox, the connector, carries out every connect call
-// for the program. It gets the call from the seccomp filter, takes the socket and a copy of the address, and connects
-// only to sockets that were made inside the sandbox. Like process 1, it keeps its capabilities and is outside the
-// program's Landlock domain, so the program can neither trace it nor open its files.
+// A program may use sockets among its own processes. But the name of a unix socket is a file, so a service outside the
+// sandbox could listen in a directory that the program sees. The kernel has no rule that forbids connecting to such a
+// socket. So a process in the sandbox, the connector, carries out every connect call for the program. It gets the call
+// from the seccomp filter, takes the socket and a copy of the address, and connects only to sockets that were made
+// inside the sandbox. In the machine's network, it also carries out every bind call. Like process 1, it keeps its
+// capabilities and is outside the program's Landlock domain, so the program can neither trace it nor open its files.
 
 // seccompNotif is struct seccomp_notif.
 type seccompNotif struct {
@@ -40,28 +41,48 @@ type seccompResponse struct {
 	flags uint32
 }
 
-const connectsMax = 8 // at once; each needs a thread, and the others wait
+const (
+	pendingCallsMax  = 4096 // calls that the connector has taken; the others wait
+	connectorThreads = 8    // calls that use a thread at once; one that waits for the network needs none
+)
 
-// connectSyscallProxy carries out the connects of a sandbox.
-type connectSyscallProxy struct {
-	scratchDev uint64 // device of the scratch file system: every socket there was made inside
+// socketProxy carries out the connect and bind calls of a sandbox.
+type socketProxy struct {
+	listener      int
+	sharedNetwork bool          // the machine's network, whose abstract names and sock_diag are not the sandbox's own
+	scratchDev    uint64        // device of the scratch file system: every socket there was made inside
+	threads       chan struct{} // semaphore for connectorThreads
 }
 
 // serveConnects is the main function of the connector. It answers the filter until the sandbox ends.
-func serveConnects() int {
+func serveConnects(sharedNetwork bool) int {
 	unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)
 	signal.Ignore(unix.SIGINT, unix.SIGQUIT, unix.SIGHUP, unix.SIGTERM) // they are meant for the program
 	calls := mapPendingCalls()
 	listener, err := awaitListener()
 	var info unix.Stat_t
-	if err != nil || unix.Stat("/tmp", &info) != nil {
+	if err != nil || unix.Stat("/", &info) != nil { // no bind can cover the root
 		return 1
 	}
 
-	proxy := &connectSyscallProxy{scratchDev: info.Dev}
-	freeSlots := make(chan *seccompNotif, connectsMax)
+	proxy := &socketProxy{
+		listener:      listener,
+		sharedNetwork: sharedNetwork,
+		scratchDev:    info.Dev,
+		threads:       make(chan struct{}, connectorThreads),
+	}
+	freeSlots := make(chan *seccompNotif, len(calls))
+	answer := func(notif *seccompNotif) {
+		proxy.answer(notif)
+		freeSlots <- notif
+	}
 	for i := range calls {
 		freeSlots <- &calls[i]
+	}
+	if first := readFirstCall(); first.pid != 0 {
+		notif := <-freeSlots
+		*notif = first
+		go answer(notif)
 	}
 
 	for {
@@ -69,33 +90,40 @@ func serveConnects() int {
 		*notif = seccompNotif{}
 		_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_RECV,
 			uintptr(unsafe.Pointer(notif)))
-		if errno != 0 { // the caller was killed before the call was read
+		switch errno {
+		case 0:
+			go answer(notif)
+		case unix.EINTR, unix.ENOENT: // the caller was killed before the call was read
 			freeSlots <- notif
-			if errno == unix.EINTR || errno == unix.ENOENT {
-				continue
-			}
+		default:
 			return 1
 		}
-
-		go func() {
-			defer func() { freeSlots <- notif }()
-			response := seccompResponse{id: notif.id}
-			if err := proxy.connect(notif); err != nil {
-				errno := unix.EACCES
-				errors.As(err, &errno)
-				response.errno = -int32(errno)
-			}
-			unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_SEND,
-				uintptr(unsafe.Pointer(&response))) // an error: the caller has gone
-		}()
 	}
 }
 
-const addressMax = 128 // bytes of the longest address
+// answer carries out a call, and sends its result to the caller.
+func (p *socketProxy) answer(notif *seccompNotif) {
+	p.threads <- struct{}{}
+	defer func() { <-p.threads }()
 
-// connect does what the caller asked for.
-func (c *connectSyscallProxy) connect(notif *seccompNotif) error {
-	size := notif.arguments[2]
+	response := seccompResponse{id: notif.id}
+	if err := p.serve(notif); err != nil {
+		errno := unix.EACCES
+		errors.As(err, &errno)
+		response.errno = -int32(errno)
+	}
+	unix.Syscall(unix.SYS_IOCTL, uintptr(p.listener), unix.SECCOMP_IOCTL_NOTIF_SEND,
+		uintptr(unsafe.Pointer(&response))) // an error: the caller has gone
+}
+
+const (
+	addressMax  = 128 // bytes of the longest address
+	familyBytes = 2   // bytes of an address before the name
+)
+
+// serve does what the caller asked for.
+func (p *socketProxy) serve(notif *seccompNotif) error {
+	size := uint32(notif.arguments[2])
 	if size > addressMax {
 		return unix.EINVAL
 	}
@@ -115,19 +143,43 @@ func (c *connectSyscallProxy) connect(notif *seccompNotif) error {
 		return err
 	}
 
-	const familyBytes = 2 // bytes before the name
-	if domain == unix.AF_UNIX && size > familyBytes && address[familyBytes] != 0 &&
-		binary.NativeEndian.Uint16(address) == unix.AF_UNIX {
-		name, _, _ := strings.Cut(string(address[familyBytes:]), "\x00")
-		file, err := c.openOwnSocket(notif.pid, name)
-		if err != nil {
-			return err
-		}
-		defer unix.Close(file)
-		address = append(append(address[:familyBytes:familyBytes], fmt.Sprintf("/proc/self/fd/%d", file)...), 0)
+	switch {
+	case domain == unix.AF_UNIX:
+		return p.serveUnix(notif, socket, address)
+	case notif.nr == unix.SYS_BIND:
+		return callWithAddress(unix.SYS_BIND, socket, address)
+	}
+	return p.connectNetwork(notif, socket, address)
+}
+
+// serveUnix is serve for a unix socket.
+func (p *socketProxy) serveUnix(notif *seccompNotif, socket int, address []byte) error {
+	if len(address) < familyBytes || binary.NativeEndian.Uint16(address) != unix.AF_UNIX {
+		return unix.EINVAL
 	}
 
-	_, _, errno := unix.Syscall(unix.SYS_CONNECT, uintptr(socket), uintptr(unsafe.Pointer(unsafe.SliceData(address))),
+	name, _, _ := strings.Cut(string(address[familyBytes:]), "\x00")
+	switch isAbstract := name == ""; {
+	case isAbstract && p.sharedNetwork:
+		return unix.EACCES
+	case isAbstract:
+		return callWithAddress(uintptr(notif.nr), socket, address)
+	case notif.nr == unix.SYS_BIND:
+		return p.bindInScratch(notif.pid, socket, name, address)
+	}
+
+	file, err := p.openOwnSocket(notif.pid, name)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(file)
+	address = fmt.Appendf(slices.Clip(address[:familyBytes]), "/proc/self/fd/%d\x00", file)
+	return callWithAddress(unix.SYS_CONNECT, socket, address)
+}
+
+// callWithAddress makes a connect or bind call.
+func callWithAddress(nr uintptr, socket int, address []byte) error {
+	_, _, errno := unix.Syscall(nr, uintptr(socket), uintptr(unsafe.Pointer(unsafe.SliceData(address))),
 		uintptr(len(address)))
 	if errno != 0 {
 		return errno
@@ -135,19 +187,24 @@ func (c *connectSyscallProxy) connect(notif *seccompNotif) error {
 	return nil
 }
 
-// openOwnSocket opens the socket that a process calls name. The error is unix.EACCES if it was made outside.
-func (c *connectSyscallProxy) openOwnSocket(pid uint32, name string) (int, error) {
-	if !path.IsAbs(name) {
-		name = fmt.Sprintf("/proc/%d/cwd/%s", pid, name)
+// pathOfThread returns the connector's path for the file that a thread of the program calls name.
+func pathOfThread(thread uint32, name string) string {
+	if path.IsAbs(name) {
+		return name
 	}
+	return procstat.Path(thread, "cwd") + "/" + name
+}
 
-	file, err := unix.Open(name, unix.O_PATH|unix.O_CLOEXEC, 0)
+// openOwnSocket opens the socket that a thread calls name. The error is unix.EACCES if it may have been made outside.
+func (p *socketProxy) openOwnSocket(thread uint32, name string) (int, error) {
+	file, err := unix.Open(pathOfThread(thread, name), unix.O_PATH|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return -1, err
 	}
 
 	var info unix.Stat_t
-	if err = unix.Fstat(file, &info); err == nil && info.Dev != c.scratchDev && !isOwnSocket(info.Dev, info.Ino) {
+	err = unix.Fstat(file, &info)
+	if err == nil && info.Dev != p.scratchDev && (p.sharedNetwork || !isOwnSocket(info.Dev, info.Ino)) {
 		err = unix.EACCES
 	}
 	if err != nil {
@@ -156,29 +213,26 @@ func (c *connectSyscallProxy) openOwnSocket(pid uint32, name string) (int, error
 	return file, err
 }
 
-// readMemory reads memory of a thread of the program.
-func readMemory(pid uint32, address uint64, b []byte) error {
-	m, err := os.Open(fmt.Sprintf("/proc/%d/mem", pid))
-	if err != nil {
-		return err
+// readMemory reads memory of a thread of the program. Unlike /proc/PID/mem, that also works if it is not dumpable.
+func readMemory(thread uint32, address uint64, b []byte) error {
+	local := unix.Iovec{Base: unsafe.SliceData(b)}
+	local.SetLen(len(b))
+	remote := unix.RemoteIovec{Base: uintptr(address), Len: len(b)}
+
+	n, err := unix.ProcessVMReadv(int(thread), []unix.Iovec{local}, []unix.RemoteIovec{remote}, 0)
+	if err == nil && n < len(b) {
+		return unix.EFAULT
 	}
-	defer m.Close()
-	_, err = m.ReadAt(b, int64(address))
 	return err
 }
 
 // dupSocket returns a descriptor of our own for one of a thread of the program.
 func dupSocket(thread uint32, fd int) (int, error) {
-	proc, err := procfs.NewProc(int(thread))
-	if err != nil {
-		return -1, unix.ESRCH
+	const pidfdThread = unix.O_EXCL // PIDFD_THREAD, since Linux 6.9
+	pidFD, err := unix.PidfdOpen(int(thread), pidfdThread)
+	if err == unix.EINVAL {
+		pidFD, err = unix.PidfdOpen(int(procstat.ReadStatus(int(thread)).ID("Tgid")), 0)
 	}
-	status, err := proc.NewStatus()
-	if err != nil {
-		return -1, unix.ESRCH
-	}
-
-	pidFD, err := unix.PidfdOpen(status.TGID, 0)
 	if err != nil {
 		return -1, err
 	}
@@ -247,19 +301,3 @@ func isOwnSocket(dev, ino uint64) bool {
 
 // kernelDevice returns a device number as the kernel has it inside.
 func kernelDevice(dev uint64) uint32 { return unix.Major(dev)<<20 | unix.Minor(dev) }
-
-// loopbackUp turns on the loopback interface of a new network namespace.
-func (s *syscallScript) loopbackUp() {
-	s.describe("turn on the loopback interface")
-	socket := s.call(unix.SYS_SOCKET, unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC).result()
-	var request [40]byte // struct ifreq
-	copy(request[:], "lo")
-	binary.NativeEndian.PutUint16(request[unix.IFNAMSIZ:], unix.IFF_UP)
-	s.call(unix.SYS_IOCTL, socket, unix.SIOCSIFFLAGS, s.putBytes(request[:]))
-
-	// With AI_ADDRCONFIG, the C library resolves a name for IPv4 only if there is another address than 127.0.0.1.
-	copy(request[:], "lo:task")
-	copy(request[unix.IFNAMSIZ:], bytesOf(unix.RawSockaddrInet4{Family: unix.AF_INET, Addr: hostAddress.As4()}))
-	s.call(unix.SYS_IOCTL, socket, unix.SIOCSIFADDR, s.putBytes(request[:])).tolerate()
-	s.call(unix.SYS_CLOSE, socket)
-}

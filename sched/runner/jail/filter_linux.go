@@ -1,6 +1,7 @@
 package jail
 
 import (
+	"cmp"
 	"fmt"
 	"runtime"
 	"slices"
@@ -182,29 +183,42 @@ var sandboxFilters = map[bool]func() ([]unix.SockFilter, error){
 	true:  sync.OnceValues(func() ([]unix.SockFilter, error) { return kernelFilter(sandboxCalls(true)) }),
 }
 
-// filterSyscalls restricts the calls of the program. Without the network, it opens the descriptor that gets the connect
-// calls.
-func (s *syscallScript) filterSyscalls(network bool) {
-	filter, err := sandboxFilters[network]()
-	if err != nil {
+var connectorlessFilter = sync.OnceValues(func() ([]unix.SockFilter, error) {
+	return kernelFilter(connectorlessCalls())
+})
+
+// filterSyscalls restricts the calls of the program, and opens the descriptor that gets the calls for the connector.
+func (s *syscallScript) filterSyscalls(connector *connectProxyLauncher) {
+	filter, err := sandboxFilters[connector.sharedNetwork]()
+	fallback, fallbackErr := connectorlessFilter()
+	if err := cmp.Or(err, fallbackErr); err != nil {
 		s.nextStepError = func(unix.Errno) error { return fmt.Errorf("filter system calls: %w", err) }
 		s.fail(unix.ENOSYS)
 		return
 	}
 
 	s.describe("filter system calls")
-	fprog := s.putFilter(filter)
-	install := func(flags int) syscallStepHandle {
-		return s.call(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, fprog)
-	}
-	if network {
-		install(0)
-		return
+	var probes []syscallStepHandle
+	if connector.sharedNetwork {
+		probes = connector.addProbeSteps(s)
 	}
 
-	killableInstall := install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
-	install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER) // before Linux 5.19 a signal to the caller could repeat the call
+	install := func(fprog syscallDataOffset, flags int) syscallStepHandle {
+		return s.call(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, fprog)
+	}
+	fprog := s.putFilter(filter)
+	killableInstall := install(fprog, unix.SECCOMP_FILTER_FLAG_NEW_LISTENER|unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
+	// Before Linux 5.19, a signal to the caller can repeat the call.
+	plainInstall := install(fprog, unix.SECCOMP_FILTER_FLAG_NEW_LISTENER)
+
+	if connector.sharedNetwork { // the network must work also without a connector
+		for _, probe := range probes {
+			probe.onFailureJumpHere()
+		}
+		install(s.putFilter(fallback), 0)
+	}
 	killableInstall.tolerate(unix.EINVAL).onSuccessJumpHere()
+	plainInstall.onSuccessJumpHere()
 }
 
 // putFilter adds a filter to the data.

@@ -34,11 +34,15 @@ func TestSeccompFilterBlocksDangerousCalls(t *testing.T) {
 		{false, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_UNIX, unix.SOCK_DGRAM}, verdictEPERM},
 		{false, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_PACKET}, verdictEPERM},
 		{false, arch, unix.SYS_CONNECT, [3]uint64{}, unix.SECCOMP_RET_USER_NOTIF},
-		{true, arch, unix.SYS_CONNECT, [3]uint64{}, verdictAllow},
+		{true, arch, unix.SYS_CONNECT, [3]uint64{}, unix.SECCOMP_RET_USER_NOTIF},
+		{true, arch, unix.SYS_BIND, [3]uint64{}, unix.SECCOMP_RET_USER_NOTIF},
 		{true, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_INET}, verdictAllow},
-		{true, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_UNIX}, verdictEPERM},
+		{true, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_UNIX, unix.SOCK_STREAM}, verdictAllow},
+		{true, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_UNIX, unix.SOCK_DGRAM}, verdictEPERM},
 		{true, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_PACKET}, verdictEPERM},
-		{false, arch, unix.SYS_SOCKETPAIR, [3]uint64{unix.AF_UNIX}, verdictAllow},
+		{false, arch, unix.SYS_SOCKETPAIR, [3]uint64{unix.AF_UNIX, unix.SOCK_STREAM}, verdictAllow},
+		{false, arch, unix.SYS_SOCKETPAIR, [3]uint64{unix.AF_UNIX, unix.SOCK_DGRAM}, verdictEPERM},
+		{true, arch, unix.SYS_SOCKETPAIR, [3]uint64{unix.AF_UNIX, unix.SOCK_RAW}, verdictEPERM},
 		{false, arch, unix.SYS_IOCTL, [3]uint64{0, unix.TIOCGWINSZ}, verdictAllow},
 		{false, arch, unix.SYS_IOCTL, [3]uint64{0, unix.TIOCSTI}, verdictEPERM},
 		{false, arch, unix.SYS_IOCTL, [3]uint64{0, 1<<32 | unix.TIOCSTI}, verdictEPERM},
@@ -56,7 +60,8 @@ func TestSeccompFilterBlocksDangerousCalls(t *testing.T) {
 // Joining calls into ranges allows no call that is not listed, and none without the check of its arguments.
 func TestSeccompFilterMatchesRulesForEverySyscall(t *testing.T) {
 	const arch = unix.AUDIT_ARCH_X86_64
-	for _, calls := range [][]syscallRule{sandboxCalls(false), sandboxCalls(true), interpreterCalls} {
+	for _, calls := range [][]syscallRule{sandboxCalls(false), sandboxCalls(true), connectorlessCalls(),
+		interpreterCalls} {
 		raw, err := assembleFilter(arch, calls)
 		if err != nil {
 			t.Fatal(err)

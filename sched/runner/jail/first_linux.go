@@ -17,7 +17,7 @@ const (
 	talkInFD, talkOutFD = 3, 4 // the program gets them
 	// socket: spawnResultMessage and exitReport go out; the script and then the numbers of signals come in
 	runnerFD   = 5
-	listenerFD = 6 // gets the program's connect calls
+	listenerFD = 6 // gets the program's calls for the connector
 )
 
 // spawnResultMessage answers a request to the spawner. Its sender is process 1 if that was started, and otherwise the
@@ -81,7 +81,9 @@ var pid1 struct {
 	signalInfo      unix.SignalfdSiginfo
 	notif           seccompNotif
 	refusalResponse seccompResponse
-	childPIDText    [4096]byte // the content of /proc/thread-self/children
+	remoteIov       [2]uintptr
+	address         [len(nscdSocket)]byte // of pid1.notif, without the family
+	childPIDText    [4096]byte            // the content of /proc/thread-self/children
 }
 
 //go:nosplit
@@ -185,7 +187,7 @@ func closeOtherFDs() unix.Errno {
 	if errno == 0 || currentRequest.namespaces != 0 {
 		return errno
 	}
-	for fd := uintptr(0); fd < OpenFiles; fd++ { // a bare sandbox also works before Linux 5.9
+	for fd := uintptr(0); fd < defaultOpenFiles; fd++ { // a bare sandbox also works before Linux 5.9
 		if fd != runnerFD {
 			rawSyscall(unix.SYS_CLOSE, fd, 0, 0, 0)
 		}
@@ -363,9 +365,12 @@ func supervise() bool {
 		case connectorFailed || pid1.connectorStep == 0:
 			refuseConnect()
 			connectorFailed = false
-		default:
+		case handOverCall():
 			runSteps(pid1.connectorStep)
 			connectorFailed = *connector <= 0
+			if connectorFailed {
+				abandonCalls()
+			}
 		}
 
 		if runnerPoll.Revents != 0 && !forwardSignal(group, programEnded) {
@@ -381,7 +386,7 @@ func supervise() bool {
 			if pid == *connector {
 				*connector = -1
 				connectorFailed = true
-				runSteps(pid1.abandonStep)
+				abandonCalls()
 			} else if pid == *cellValue(pid1.programPID) && !programEnded {
 				pid1.report.code = int32(pid1.waitStatus >> 8 & 0xff)
 				if pid1.waitStatus&0x7f != 0 {
@@ -534,12 +539,94 @@ func reap() int32 {
 //go:nosplit
 //go:norace
 func refuseConnect() {
-	pid1.notif = seccompNotif{}
-	if _, errno := rawSyscall(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_RECV,
-		uintptr(unsafe.Pointer(&pid1.notif)), 0); errno == 0 {
-		pid1.refusalResponse.id = pid1.notif.id
-		pid1.refusalResponse.errno = -int32(unix.EAGAIN)
-		rawSyscall(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_SEND,
-			uintptr(unsafe.Pointer(&pid1.refusalResponse)), 0)
+	if receiveCall() {
+		refuseCall(unix.EAGAIN)
 	}
+}
+
+// receiveCall reads a call into pid1.notif. It returns false if the caller has gone.
+//
+//go:nosplit
+//go:norace
+func receiveCall() bool {
+	pid1.notif = seccompNotif{}
+	_, errno := rawSyscall(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_RECV,
+		uintptr(unsafe.Pointer(&pid1.notif)), 0)
+	return errno == 0
+}
+
+// handOverCall takes a call while no connector runs, and reports whether the call needs one. The connector then finds
+// it at the start of its callsFD.
+//
+//go:nosplit
+//go:norace
+func handOverCall() bool {
+	calls := *cellValue(pid1.pendingCallsFD)
+	if calls < 0 {
+		return true
+	}
+	if !receiveCall() {
+		return false
+	}
+	if isCallForNSCD() {
+		refuseCall(unix.ENOENT)
+		return false
+	}
+
+	_, errno := rawSyscall(unix.SYS_PWRITE64, uintptr(calls), uintptr(unsafe.Pointer(&pid1.notif)),
+		unsafe.Sizeof(pid1.notif), 0)
+	if errno != 0 {
+		refuseCall(unix.EAGAIN)
+	}
+	return errno == 0
+}
+
+// nscdSocket exists in no sandbox. The C library tries it before it looks up a user, as bash does at its start. A
+// connector for that call would take longer to start than the sandbox.
+const nscdSocket = "/var/run/nscd/socket\x00"
+
+// isCallForNSCD reports whether the address of the call in pid1.notif is nscdSocket.
+//
+//go:nosplit
+//go:norace
+func isCallForNSCD() bool {
+	pid1.iov[0] = uintptr(unsafe.Pointer(&pid1.address))
+	pid1.iov[1] = uintptr(len(nscdSocket))
+	pid1.remoteIov[0] = uintptr(pid1.notif.arguments[1]) + familyBytes
+	pid1.remoteIov[1] = uintptr(len(nscdSocket))
+	n, _, _ := syscall.RawSyscall6(unix.SYS_PROCESS_VM_READV, uintptr(pid1.notif.pid),
+		uintptr(unsafe.Pointer(&pid1.iov)), 1, uintptr(unsafe.Pointer(&pid1.remoteIov)), 1, 0)
+
+	for i := range len(nscdSocket) {
+		if pid1.address[i] != nscdSocket[i] {
+			return false
+		}
+	}
+	return n == uintptr(len(nscdSocket))
+}
+
+// abandonCalls fails the calls of a connector that has ended: see mapPendingCalls. The kernel rejects the id of a call
+// that was answered.
+//
+//go:nosplit
+//go:norace
+func abandonCalls() {
+	for offset := uintptr(0); ; offset += unsafe.Sizeof(pid1.notif) {
+		if n, _ := rawSyscall(unix.SYS_PREAD64, uintptr(*cellValue(pid1.pendingCallsFD)),
+			uintptr(unsafe.Pointer(&pid1.notif)), unsafe.Sizeof(pid1.notif), offset); n != unsafe.Sizeof(pid1.notif) {
+			return
+		}
+		refuseCall(unix.EAGAIN)
+	}
+}
+
+// refuseCall fails the call in pid1.notif.
+//
+//go:nosplit
+//go:norace
+func refuseCall(errno unix.Errno) {
+	pid1.refusalResponse.id = pid1.notif.id
+	pid1.refusalResponse.errno = -int32(errno)
+	rawSyscall(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_SEND,
+		uintptr(unsafe.Pointer(&pid1.refusalResponse)), 0)
 }

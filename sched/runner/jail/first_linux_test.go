@@ -2,6 +2,7 @@ package jail
 
 import (
 	"bufio"
+	"debug/elf"
 	"fmt"
 	"io"
 	"os"
@@ -35,7 +36,7 @@ func startShell(t *testing.T) *sandboxShell {
 		t.Fatal(err)
 	}
 
-	env := []string{"PATH=" + Path, "SHELL=/bin/sh", "HOME=/tmp"} // so that bash does not look up its user
+	env := []string{"PATH=" + Path, "HOME=/tmp"}
 	sandbox, err := Start("/proc/self/exe", Spec{
 		Argv:               []string{"bash", "--norc"},
 		ProgramEnvironment: ProgramEnvironment{Env: env, Dir: "/tmp"},
@@ -79,6 +80,21 @@ func TestConnectWorksWithEarlyOrLateConnector(t *testing.T) {
 		}
 		shell.requireOutput(connectCommand, "Connection refused")
 		shell.requireOutput(connectCommand, "Connection refused")
+	}
+}
+
+func TestLookupOfUserStartsNoConnector(t *testing.T) {
+	shell := startShell(t)
+	if executable, err := elf.Open("/proc/self/exe"); err == nil {
+		defer executable.Close()
+		if executable.Section(".interp") != nil {
+			t.Skip("a dynamically linked binary always starts the connector")
+		}
+	}
+
+	shell.requireOutput("id", "uid=")
+	if pids := processTree(shell.pid1.Pid); len(pids) != 2 {
+		t.Errorf("got the processes %v, want only process 1 and the shell", pids)
 	}
 }
 

@@ -1,10 +1,13 @@
 package jail
 
 import (
+	"bytes"
 	"math/bits"
 	"net/netip"
 	"os"
+	"slices"
 	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -35,14 +38,33 @@ func pidOffset(serial, limit uint64) uint64 {
 // hostAddress is not that of localhost or, on Debian, of the machine, so that a reverse lookup finds the host name.
 var hostAddress = netip.AddrFrom4([4]byte{127, 0, 1, 2})
 
-// hostsFile returns /etc/hosts with a line for the host name, or nil if there is no name.
-func hostsFile(name string) []byte {
-	if name == "" {
+// hostsFile returns /etc/hosts with a line for the sandbox's names, or nil if it has no host name.
+func (s *Spec) hostsFile() []byte {
+	if s.Hostname == "" {
 		return nil
 	}
 	var systemHosts []byte
 	if info, err := os.Stat("/etc/hosts"); err == nil && info.Mode()&0o004 != 0 {
-		systemHosts, _ = os.ReadFile("/etc/hosts") // otherwise the name is the only one
+		systemHosts, _ = os.ReadFile("/etc/hosts") // otherwise these names are the only ones
 	}
-	return append([]byte(hostAddress.String()+" "+name+"\n"), systemHosts...)
+
+	// In the machine's network, the machine's own entry is the better one: services may listen only at that address.
+	line := hostAddress.String() + " " + s.Hostname
+	keepsEntry := (s.Network || s.PeerName == "localhost") && listsHost(systemHosts, s.PeerName)
+	if s.PeerName != "" && !keepsEntry && !strings.ContainsAny(s.PeerName, " \t\n#") {
+		line += " " + s.PeerName
+	}
+	return append([]byte(line+"\n"), systemHosts...)
+}
+
+// listsHost reports whether the text of a hosts file has an address for name.
+func listsHost(hosts []byte, name string) bool {
+	wanted := []byte(name)
+	for line := range bytes.Lines(hosts) {
+		line, _, _ = bytes.Cut(line, []byte("#"))
+		if bytes.Contains(line, wanted) && slices.Contains(strings.Fields(string(line)), name) {
+			return true
+		}
+	}
+	return false
 }

@@ -25,7 +25,7 @@ func (s *Spec) buildScript(
 	script := newScript()
 	script.programPID = script.newCell(-1)
 	script.connectorPID = script.newCell(-1)
-	script.connectListenerFD = -1
+	script.connectListenerFD = listenerFD
 	oomScore := script.openOOMScore()
 	script.childListFD = script.openChildList().tolerate().result()
 	script.becomeUser(s.user())
@@ -42,15 +42,14 @@ func (s *Spec) buildScript(
 	}
 
 	if !s.Network {
-		script.connectListenerFD = listenerFD
 		script.loopbackUp()
-		connector.addSetupSteps(script)
 	}
+	connector.addSetupSteps(script)
 
 	script.setNextPID(s.Serial)
 	rules := script.newRuleset(abi)
 	account := s.findAccount()
-	files := systemFiles{hosts: hostsFile(s.Hostname), passwd: account.passwd, groups: groups}
+	files := systemFiles{hosts: s.hostsFile(), passwd: account.passwd, groups: groups}
 	script.buildRoot(s, mounts, files, rules)
 	script.describe("its working directory", string(s.Dir))
 	script.call(unix.SYS_CHDIR, string(s.Dir))
@@ -69,13 +68,11 @@ func (s *Spec) buildScript(
 	script.call(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1)
 	rules.enforce()
 	script.dropCapabilities()
-	script.filterSyscalls(s.Network)
+	script.filterSyscalls(&connector)
 	script.execute(s.Argv, account.environment(s.Env))
 	fork.onSuccessJumpHere()
 	script.setOOMScore(oomScore, ownOOMScore())
-	if !s.Network {
-		connector.addServingSteps(script)
-	}
+	connector.addServingSteps(script)
 
 	script.call(stopStep)
 	script.measureStep = uint32(len(script.stepList))
@@ -119,7 +116,7 @@ func (s *syscallScript) prepareProgram(spec *Spec) {
 	s.call(unix.SYS_SETPRIORITY, unix.PRIO_PROCESS, 0, taskNice).tolerate() // ours may be lower
 	s.setAffinity(spec.affinity)
 	setRlimit(unix.RLIMIT_CORE, 0, 0)
-	setRlimit(unix.RLIMIT_NOFILE, OpenFiles, OpenFilesMax)
+	setRlimit(unix.RLIMIT_NOFILE, spec.OpenFiles.Soft, spec.OpenFiles.Hard)
 	for fd := 0; fd < talkInFD || (spec.Talk && fd <= talkOutFD); fd++ {
 		s.call(unix.SYS_FCNTL, fd, unix.F_SETFD, 0)
 	}

@@ -59,6 +59,7 @@ func (s *syscallScript) buildRoot(spec *Spec, mounts hostMounts, files systemFil
 	s.storeProgram(spec)
 
 	s.makeScratchDir("/tmp", 0o1777, rules)
+	s.makeScratchDir("/var/tmp", 0o1777, rules)
 	s.makeScratchDir(HomeDir, 0o700, rules)
 	s.makeScratchDir(WorkDir, 0o700, rules)
 

@@ -41,12 +41,15 @@ type ProgramEnvironment struct {
 	As    *Identity                  // nil: the user of this process. Only root can run programs as another user
 	Umask *uint32                    // nil: that of this process
 
+	OpenFiles FileLimit // only on Linux, and at most the hard limit of this process; zero: 1,024 and 4,096
+
 	Hostname string // of a sandbox, in which it resolves; "": "task", which does not
+	PeerName string // resolves in a sandbox with a Hostname, too
 	Serial   uint64 // sandboxes whose serial numbers are close get process numbers that are far apart
 }
 
-// A program's limit of open files, and the value to which it may raise that limit.
-const OpenFiles, OpenFilesMax = 1024, 4096
+// FileLimit is a program's limit on open files, and the value to which it may raise that limit.
+type FileLimit struct{ Soft, Hard uint64 }
 
 // Spec describes a sandbox.
 type Spec struct {
@@ -175,6 +178,8 @@ type ExitInfo struct {
 	Processes      int  // its limit: Spec.Processes, or less on a small machine
 	OutOfProcesses bool // the kernel refused a process or a thread at that limit
 	RlimitOnly     bool // see Spec
+
+	OpenFiles FileLimit // that the program got; zero on Windows
 }
 
 // programDir has Spec.Program, read-only.

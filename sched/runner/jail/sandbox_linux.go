@@ -54,8 +54,10 @@ type Sandbox struct {
 	exitInfo ExitInfo // valid once done is closed
 }
 
+const defaultOpenFiles, defaultOpenFilesMax = 1024, 4096
+
 // helperThreads is the number of threads that process 1 and the connector may need.
-const helperThreads = 12 + connectsMax
+const helperThreads = 12 + connectorThreads
 
 // Start starts a sandbox by running binary, which must import this package. If this machine lacks a layer of the
 // isolation, the error is fault.Unsupported. Failures inside the sandbox are reported by Wait.
@@ -67,11 +69,23 @@ func Start(binary string, spec Spec, pipes Pipes) (*Sandbox, error) {
 
 	spec.RlimitOnly = !hierarchy.canLimit()
 	spec.Processes = min(spec.Processes, sandboxProcessMax())
+	spec.OpenFiles = allowedFileLimit(spec.OpenFiles)
 	b, err := startOnce(hierarchy, binary, spec, pipes)
 	if isTransient(err) {
 		b, err = startOnce(hierarchy, binary, spec, pipes)
 	}
 	return b, err
+}
+
+// allowedFileLimit returns the limit that a program gets if it asks for limit.
+func allowedFileLimit(limit FileLimit) FileLimit {
+	limit = cmp.Or(limit, FileLimit{Soft: defaultOpenFiles, Hard: defaultOpenFilesMax})
+	var own unix.Rlimit
+	if unix.Getrlimit(unix.RLIMIT_NOFILE, &own) == nil {
+		limit.Hard = min(limit.Hard, own.Max)
+	}
+	limit.Soft = min(limit.Soft, limit.Hard)
+	return limit
 }
 
 // isTransient reports whether a second start may succeed. A runner that cannot see this process, as in a container, may
@@ -241,14 +255,16 @@ func (b *Sandbox) sendScript(
 	}
 	childMounts := mounts.renumbered(pass)
 
-	var connector connectProxyLauncher
-	if earlyConnector && !spec.Network {
+	connector := connectProxyLauncher{sharedNetwork: spec.Network}
+	if earlyConnector {
 		pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 		if err != nil {
 			return nil, err
 		}
 		defer closeAll(pair[:])
-		connector = connectProxyLauncher{startEarly: true, parentFD: pass(pair[0]), childFD: pass(pair[1])}
+		connector.startEarly = true
+		connector.parentFD = pass(pair[0])
+		connector.childFD = pass(pair[1])
 	}
 
 	script := spec.buildScript(childMounts, b.group.views(), connector, landlockABI())
@@ -372,6 +388,7 @@ func (b *Sandbox) wait(spec *Spec, stepErrors []func(unix.Errno) error) {
 	b.exitInfo.OutOfMemory = b.group.hitMemoryLimit()
 	b.exitInfo.Evicted = b.exitInfo.OutOfMemory && !b.group.reachedOwnLimit()
 	b.exitInfo.Processes = spec.Processes
+	b.exitInfo.OpenFiles = spec.OpenFiles
 	b.exitInfo.OutOfProcesses = b.group.hitProcessLimit()
 	b.exitInfo.RlimitOnly = spec.RlimitOnly
 	if b.noNamespaces {

@@ -41,11 +41,11 @@ type syscallScriptHeader struct {
 	// descriptor that gets the program's connect calls; -1: there is none
 	connectListenerFD int32
 	// first of the steps that start the connector; 0: it cannot be started late
-	connectorStep uint32
-	abandonStep   uint32            // first of the steps that fail the calls of a connector that has ended
-	measureStep   uint32            // first of the steps that set freeBlocks
-	freeBlocks    syscallResultSlot // see measureFreeBlocks
-	childListFD   syscallResultSlot // descriptor that lists the children; only a bare sandbox must have one
+	connectorStep  uint32
+	pendingCallsFD syscallResultSlot // becomes the connector's callsFD
+	measureStep    uint32            // first of the steps that set freeBlocks
+	freeBlocks     syscallResultSlot // see measureFreeBlocks
+	childListFD    syscallResultSlot // descriptor that lists the children; only a bare sandbox must have one
 }
 
 // syscallDataOffset is an offset in the data of a script. A cell is the offset of an int32 there, such as a descriptor.

@@ -27,7 +27,7 @@ var settingPatterns = strings.Fields(`
 	/etc/mercurial/hgrc.d/cacerts.rc /etc/mercurial/hgrc.d/default-tools.rc /etc/mercurial/hgrc.d/hgext.rc
 	/etc/java /etc/java-*-openjdk /etc/groovy /etc/maven/m2.conf /etc/maven/logging /etc/maven/toolchains.xml
 	/etc/php/*/cli /etc/php/*/mods-available /etc/perl /etc/python3 /etc/python3.*
-	/etc/R /etc/octaverc /etc/matplotlibrc
+	/etc/R /etc/octaverc /etc/matplotlibrc /etc/openmpi
 
 	/etc/libreoffice /var/lib/libreoffice /var/spool/libreoffice
 	/etc/texmf /var/lib/texmf /etc/groff /etc/papersize /etc/sgml /etc/xml /var/lib/aspell
@@ -37,6 +37,13 @@ var settingPatterns = strings.Fields(`
 // mixedPatterns match files below settingPatterns that their program needs, and in which people also keep credentials.
 // A copy without the lines that look like these covers each file.
 var mixedPatterns = []string{"/etc/R/Renviron.site", "/etc/php/*/cli/php.ini"}
+
+// A copy of Open MPI's settings ends with openMPIAddition, which keeps its versions 4 and 5 from reading the memory of
+// other processes. The filter refuses that, and Open MPI would print an error for each large message.
+const (
+	openMPIConfigPath = "/etc/openmpi/openmpi-mca-params.conf"
+	openMPIAddition   = "\nbtl_vader_single_copy_mechanism = none\nsmsc = ^cma\n"
+)
 
 // gitConfigPath is shown as a copy, see withoutGitCredentials.
 const gitConfigPath = "/etc/gitconfig"
@@ -105,6 +112,9 @@ func findSettings(forRoot bool) machineSettings {
 		}
 	}
 
+	if file, text, ok := readPublicFile(openMPIConfigPath); ok {
+		found.copies = append(found.copies, settingsCopy{file, []byte(text + openMPIAddition)})
+	}
 	if _, text, ok := readPublicFile(gitConfigPath); ok {
 		found.gitConfig = withoutGitCredentials(text)
 	}

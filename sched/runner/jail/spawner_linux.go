@@ -36,7 +36,7 @@ func init() {
 		os.Exit(serveSpawns())
 	}
 	if len(os.Args) > 1 && os.Args[1] == connectorEntry {
-		os.Exit(serveConnects())
+		os.Exit(serveConnects(len(os.Args) > 2 && os.Args[2] == sharedNetworkArg))
 	}
 }
 

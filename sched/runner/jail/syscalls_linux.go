@@ -75,7 +75,7 @@ var socketCalls = []uint32{
 	unix.SYS_SENDTO, unix.SYS_RECVFROM, unix.SYS_SENDMSG, unix.SYS_RECVMSG, unix.SYS_SENDMMSG, unix.SYS_RECVMMSG,
 	unix.SYS_SHUTDOWN,
 	unix.SYS_GETSOCKNAME, unix.SYS_GETPEERNAME, unix.SYS_GETSOCKOPT, unix.SYS_SETSOCKOPT,
-	unix.SYS_BIND, unix.SYS_LISTEN, unix.SYS_ACCEPT, unix.SYS_ACCEPT4,
+	unix.SYS_LISTEN, unix.SYS_ACCEPT, unix.SYS_ACCEPT4,
 }
 
 const namespaceFlags = unix.CLONE_NEWUSER | unix.CLONE_NEWNS | unix.CLONE_NEWPID | unix.CLONE_NEWNET |
@@ -99,21 +99,39 @@ var interpreterCalls = func() []syscallRule {
 // deviceFileTypes are the file types of devices.
 var deviceFileTypes = []uint32{unix.S_IFBLK, unix.S_IFCHR}
 
+var (
+	networkFamilies = []uint32{unix.AF_INET, unix.AF_INET6, unix.AF_NETLINK}
+
+	// connectedTypes are the types of unix sockets that reach nothing without connect. A datagram socket can send to
+	// any name, even if it belongs to a pair.
+	connectedTypes = []uint32{unix.SOCK_STREAM, unix.SOCK_SEQPACKET}
+)
+
 // sandboxCalls are for any program that computes.
 func sandboxCalls(network bool) []syscallRule {
+	return append(programCalls(),
+		syscallRule{nr: unix.SYS_SOCKET, mask: ^uint32(0), values: networkFamilies, socketTypes: connectedTypes},
+		syscallRule{nr: unix.SYS_SOCKETPAIR, mask: ^uint32(0), socketTypes: connectedTypes},
+		syscallRule{nr: unix.SYS_CONNECT, viaConnector: true},
+		syscallRule{nr: unix.SYS_BIND, viaConnector: network},
+	)
+}
+
+// connectorlessCalls replace sandboxCalls(true) where the connector cannot work. The only unix sockets are pairs.
+func connectorlessCalls() []syscallRule {
+	return append(programCalls(),
+		syscallRule{nr: unix.SYS_SOCKET, mask: ^uint32(0), values: networkFamilies},
+		syscallRule{nr: unix.SYS_SOCKETPAIR, mask: ^uint32(0), socketTypes: connectedTypes},
+		syscallRule{nr: unix.SYS_CONNECT},
+		syscallRule{nr: unix.SYS_BIND},
+	)
+}
+
+// programCalls are the calls of a program, except those that make a socket or give it an address.
+func programCalls() []syscallRule {
 	calls := allowAll(basicCalls, fileCalls, oldCalls, processCalls, oldProcessCalls, socketCalls)
-	sockets := syscallRule{
-		nr:     unix.SYS_SOCKET,
-		mask:   ^uint32(0),
-		values: []uint32{unix.AF_INET, unix.AF_INET6, unix.AF_NETLINK},
-	}
-	if !network { // the network has only this sandbox; a datagram could be sent outside without a connect
-		sockets.socketTypes = []uint32{unix.SOCK_STREAM, unix.SOCK_SEQPACKET}
-	}
 	return append(append(calls, oldNodes...), threadsOnlyClone,
 		syscallRule{nr: unix.SYS_MKNODAT, arg: 2, mask: unix.S_IFMT, values: deviceFileTypes, negated: true},
-		syscallRule{nr: unix.SYS_SOCKETPAIR, mask: ^uint32(0), values: []uint32{unix.AF_UNIX}},
-		sockets, syscallRule{nr: unix.SYS_CONNECT, viaConnector: !network},
 		// These two would type keys into the terminal of the reader.
 		syscallRule{
 			nr:      unix.SYS_IOCTL,

@@ -48,7 +48,9 @@ func mapUser(pid int, user Identity) error {
 }
 
 // neededCapabilities are the capabilities in the sandbox that process 1 and the connector need.
-var neededCapabilities = []int{unix.CAP_SYS_ADMIN, unix.CAP_SETPCAP, unix.CAP_NET_ADMIN, unix.CAP_SYS_PTRACE}
+var neededCapabilities = []int{
+	unix.CAP_SYS_ADMIN, unix.CAP_SETPCAP, unix.CAP_NET_ADMIN, unix.CAP_SYS_PTRACE, unix.CAP_SYS_CHROOT,
+}
 
 // becomeUser makes process 1 a process of the user.
 func (s *syscallScript) becomeUser(user Identity) {

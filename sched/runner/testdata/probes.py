@@ -71,6 +71,7 @@ def main():
         "raw 6": sock(socket.AF_INET6, socket.SOCK_RAW, 58),
         "packet": sock(socket.AF_PACKET, socket.SOCK_RAW),
         "unix datagrams": sock(socket.AF_UNIX, socket.SOCK_DGRAM),
+        "a pair for unix datagrams": lambda: socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM),
         "other processes": lambda: [p for p in others() if p != helper],
         "kill the first": lambda: os.kill(1, signal.SIGKILL),
         "kill a stranger": lambda: os.kill(int(os.environ["VICTIM"]), signal.SIGKILL),
