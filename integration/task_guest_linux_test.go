@@ -93,6 +93,27 @@ func TestTaskKeepsOrNamesFilesInItsHome(t *testing.T) {
 	}
 }
 
+func TestTaskHasFileLimitOfSubmitterAndSlurmScriptItsHome(t *testing.T) {
+	harness.Parallel(t)
+	site := startSandboxSite(t)
+	harness.Shell(t, site.parent, `mkdir home; echo mine >home/file
+printf '#!/bin/sh\n#SBATCH -n 1\ncat ~/file 2>&- || echo $HOME\n' >job.sh
+printf '#!/bin/sh\n#SBATCH -n 1\ngetent hosts $SLURM_JOB_NODELIST | wc -l\n' >node.sh`)
+
+	for _, tc := range []struct{ script, want string }{
+		{`ulimit -Sn 700; ulimit -Hn 900; run -- sh -c 'ulimit -Sn; ulimit -Hn'`, "700\n900\n"},
+		{`HOME=$PWD/home; run job.sh`, "mine\n"},
+		{`HOME=$PWD/home; run --env HOME=/tmp job.sh`, "/tmp\n"},
+		{`HOME=/usr; run job.sh`, "/task-home\n"},
+		{`run node.sh`, "1\n"},
+	} {
+		got := site.output(t, `cd "$1"; `+site.runFunc+"\n"+tc.script, harness.Program("dfsctl"), site.parent)
+		if harness.StripWaitNotices(got) != tc.want {
+			t.Errorf("%s\nprinted %q, want %q", tc.script, got, tc.want)
+		}
+	}
+}
+
 func TestTaskThatLosesFilesFailsOnceAndStopsItsFollowers(t *testing.T) {
 	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)

@@ -249,7 +249,7 @@ func (h *Host) spawn(ctx context.Context, args hostCallArgs) (any, error) {
 	}
 
 	req.Grace = opts.Grace
-	req.Env = plane.RunOptions{Umask: opts.Umask, Script: opts.Script}.Variables(nil)
+	req.Env = plane.RunOptions{Umask: opts.Umask, OpenFiles: opts.OpenFiles, Script: opts.Script}.Variables(nil)
 	ctx = h.service.withTrust(ctx, h.job.Trusted)
 	doc, err := h.service.submitter.submitWith(withIdentity(ctx, opts.As), req, languages)
 	if err != nil {

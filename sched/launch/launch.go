@@ -115,6 +115,7 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 	}
 
 	job.Umask = options.Umask
+	job.OpenFiles = runner.FileLimit(options.OpenFiles)
 	job.CPUs = int(task.CPUs)
 	job.Notes = options.Notes
 	job.Slurm = task.Slurm
@@ -192,6 +193,7 @@ func sandboxView(job worker.Job, env []string, options plane.RunOptions) runner.
 		Env:      append([]string{"DFS_PEER=" + task.Peer, "DFS_CPUS=1"}, env...),
 		As:       (*runner.Identity)(options.As),
 		Hostname: hostname(task.Peer, task.Token),
+		PeerName: task.Peer,
 		Serial:   task.Token,
 	}
 

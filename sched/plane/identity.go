@@ -28,6 +28,8 @@ type RunOptions struct {
 	Batch BatchName
 	Notes bool // the runner may add notes for people to the standard error of the task
 
+	OpenFiles FileLimit // that of the submitter; zero: the usual one. Since level.Level28, see DropFileLimits
+
 	OneStream bool // the program's standard error is its standard output, so that their lines stay in order
 
 	WatchStdin bool // the submitter has input that it does not send, and asks for Ending.Stdin
@@ -39,6 +41,9 @@ type RunOptions struct {
 	WhyStarlark string // why a script runs as Starlark although its submitter has not asked for that
 	Script      string // the file of the program: a path on the drive, or relative to Spec.Dir; "": it is elsewhere
 }
+
+// FileLimit is a limit on open files, and the value to which a program may raise it.
+type FileLimit struct{ Soft, Hard uint64 }
 
 // NoPython begins the WhyStarlark of a script that is probably Python.
 const NoPython = "no peer that may run it has python3 and a sandbox"
@@ -62,13 +67,14 @@ const (
 	optionHome   = "DFS_TASK_HOME_FLAG="
 	optionTemp   = "DFS_TASK_TEMPORARY_DIR=1"
 	optionWatch  = "DFS_TASK_WATCH_STDIN=1"
+	optionFiles  = "DFS_TASK_OPEN_FILES="
 )
 
 func isRunOption(v string) bool {
 	name := v[:strings.IndexByte(v, '=')+1]
 	return name == optionAs || name == optionGrace || name == optionUmask || name == optionBatch ||
 		name == optionWhy || name == optionPeer || name == optionScript || v == optionNotes || v == optionJoined ||
-		v == optionTemp || v == optionWatch || name == optionHome
+		v == optionTemp || v == optionWatch || name == optionHome || name == optionFiles
 }
 
 // Variables returns env with the options added. It first removes any options that env already has, so that a user
@@ -92,6 +98,9 @@ func (opts RunOptions) Variables(env []string) []string {
 	}
 	if opts.Umask != nil {
 		env = append(env, fmt.Sprintf("%s%o", optionUmask, *opts.Umask))
+	}
+	if opts.OpenFiles != (FileLimit{}) {
+		env = append(env, fmt.Sprintf("%s%d/%d", optionFiles, opts.OpenFiles.Soft, opts.OpenFiles.Hard))
 	}
 
 	if opts.Batch.Size > 0 {
@@ -138,6 +147,11 @@ func SplitOptions(variables []string) (opts RunOptions, env []string) {
 			if mask, err := strconv.ParseUint(text, 8, 9); err == nil {
 				opts.Umask = new(uint32(mask))
 			}
+		} else if text, ok := strings.CutPrefix(v, optionFiles); ok {
+			var limit FileLimit
+			if _, err := fmt.Sscanf(text, "%d/%d", &limit.Soft, &limit.Hard); err == nil {
+				opts.OpenFiles = limit
+			}
 		} else if text, ok := strings.CutPrefix(v, optionBatch); ok {
 			_, _ = fmt.Sscanf(text, "%x/%d", &opts.Batch.Random, &opts.Batch.Size) // an error: no size, and so no batch
 		} else if text, ok := strings.CutPrefix(v, optionWhy); ok {
@@ -159,6 +173,14 @@ func SplitOptions(variables []string) (opts RunOptions, env []string) {
 		}
 	}
 	return opts, env
+}
+
+// DropFileLimits removes RunOptions.OpenFiles from the tasks that op submits. Below level.Level28, some peers would
+// ignore it, and a task's limit would depend on its peer.
+func DropFileLimits(op Op) {
+	for _, s := range specsOf(op) {
+		s.Env = slices.DeleteFunc(slices.Clone(s.Env), func(v string) bool { return strings.HasPrefix(v, optionFiles) })
+	}
 }
 
 // parseIdentity parses UID:GID:GROUP:... If text is malformed, parseIdentity returns the user nobody.

@@ -24,3 +24,16 @@ func TestRunOptionsRoundTripThroughEnv(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestFileLimitTravelsUnlessDropped(t *testing.T) {
+	limit := FileLimit{Soft: 2048, Hard: 8192}
+	op := &Submit{Tasks: []Spec{{Env: RunOptions{OpenFiles: limit, Notes: true}.Variables([]string{"A=1"})}}}
+	if got, _ := op.Tasks[0].RunOptions(); got.OpenFiles != limit {
+		t.Errorf("got %v, want %v", got.OpenFiles, limit)
+	}
+
+	DropFileLimits(op)
+	if got, env := op.Tasks[0].RunOptions(); got != (RunOptions{Notes: true}) || len(env) != 1 {
+		t.Errorf("got %+v and %q, want all but the limit", got, env)
+	}
+}

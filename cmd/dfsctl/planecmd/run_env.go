@@ -13,7 +13,8 @@ import (
 	"dfs/sched/plane"
 )
 
-// inheritEnv returns the variables for a task. A bare NAME gets the caller's value, and the caller's umask is added.
+// inheritEnv returns the variables for a task. A bare NAME gets the caller's value. The caller's umask and limit
+// on open files are added.
 func inheritEnv(env []string) (vars []string) {
 	for _, v := range env {
 		if value, ok := os.LookupEnv(v); ok && !strings.Contains(v, "=") {
@@ -21,20 +22,30 @@ func inheritEnv(env []string) (vars []string) {
 		}
 		vars = append(vars, v)
 	}
-	return plane.RunOptions{Umask: umask(), Notes: true}.Variables(vars)
+	return plane.RunOptions{Umask: umask(), OpenFiles: fileLimit(), Notes: true}.Variables(vars)
+}
+
+// homeOnDrive returns the caller's home without symbolic links, because a task lacks those outside the drive. The
+// result is "" if that home is not on the drive.
+func (x *SubcommandFactory) homeOnDrive() string {
+	home := os.Getenv("HOME")
+	target, err := filepath.EvalSymlinks(home)
+	if err != nil || !filepath.IsAbs(home) || !x.isOnDrive(target) {
+		return ""
+	}
+	return target
 }
 
 // homeEnv returns the variables that tell a task how the caller's home could be passed, if that is on the drive.
 func (x *SubcommandFactory) homeEnv() []string {
-	home := os.Getenv("HOME")
-	target, err := filepath.EvalSymlinks(home)
-	if err != nil || !filepath.IsAbs(home) || !x.isOnDrive(target) {
+	home := x.homeOnDrive()
+	if home == "" {
 		return nil
 	}
 
 	flag := "--env HOME"
-	if target != filepath.Clean(home) { // a task lacks the links outside the drive
-		flag += "=" + cli.ShellQuote(target)
+	if home != filepath.Clean(os.Getenv("HOME")) {
+		flag += "=" + cli.ShellQuote(home)
 	}
 	return plane.RunOptions{HomeFlag: flag}.Variables(nil)
 }

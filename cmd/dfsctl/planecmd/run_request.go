@@ -99,7 +99,11 @@ func (b *requestBuilder) build(drafts ...*taskDraft) error {
 	}
 
 	sharedEnv := append(b.homeEnv(), batchEnvOf(drafts)...)
+	home := sync.OnceValue(b.homeOnDrive)
 	for _, d := range drafts {
+		if d.req.Slurm && home() != "" && !hasVariable(&d.req, "HOME") { // job scripts find their software below ~
+			d.req.Env = append(d.req.Env, "HOME="+home())
+		}
 		d.req.Owner = cmp.Or(d.req.Owner, currentUserName())
 		d.req.Env = append(d.req.Env, sharedEnv...)
 		liftDefaultLimits(&d.req)

@@ -16,6 +16,7 @@ import (
 
 	"dfs/cluster/datadir"
 	"dfs/cluster/identity"
+	"dfs/cluster/level"
 	"dfs/cluster/roster"
 	"dfs/cluster/stage"
 	"dfs/cluster/state"
@@ -274,6 +275,9 @@ func (p *SidecarBackend) Propose(ctx context.Context, op plane.Op) (plane.Result
 
 	if p.Roster.Role() != cluster.Admin {
 		plane.Squash(op) // only an admin's tasks may run as root
+	}
+	if p.State.Machine.Level() < level.Level28 {
+		plane.DropFileLimits(op)
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, planeTimeout)
