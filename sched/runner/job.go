@@ -59,6 +59,10 @@ type Job struct {
 	DiscardOutput bool     // standard output reaches neither Stdout nor a log, and has no limit
 	DiscardErrors bool     // likewise
 
+	// NoSandbox runs a native program as an ordinary process of its user. The caller decides who may do that. If this
+	// process is root, As must name another user with an account here, unless the job is Trusted.
+	NoSandbox bool
+
 	WatchStdin   bool // without Stdin, the program gets an empty file in place of /dev/null; see Outcome.ReadStdin
 	Slurm        bool // a native program finds srun; see Outcome.Aborted
 	MayLoseFiles bool // files that end with the sandbox get a note, and do not make the attempt fail

@@ -38,6 +38,8 @@ type Options struct {
 	Weaker bool         // run commands even if this machine lacks a layer of isolation, such as cgroups
 	Log    *slog.Logger // default none
 
+	Scratch string // has the TMPDIR of each job with NoSandbox; default: DefaultScratch
+
 	Further func() map[string]string // returns jail.Spec.Further for each native program; may be nil
 }
 
@@ -187,6 +189,10 @@ type runFunc func(p *Process) Outcome
 // chooseRunFunc chooses the runtime for job, and returns the function that will run the program. It starts nothing. It
 // returns an error if this machine lacks that runtime.
 func (r *Runner) chooseRunFunc(job Job) (runFunc, error) {
+	if job.NoSandbox {
+		return nil, fault.New("runner", fault.Unsupported, "%s", r.NoSandboxMissing(job.Trusted))
+	}
+
 	name := job.Runtime
 	run := r.runAuto
 	switch job.Runtime {
