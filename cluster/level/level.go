@@ -246,6 +246,7 @@ const (
 	//   - The state notes data that survives fewer failures than its layout: meta.LayoutLag and RecordLayoutLag.
 	//   - The records of a removed member's backups keep its name: state.StoredBackup.
 	//   - A task has its submitter's limit on open files: plane.RunOptions.OpenFiles.
+	//   - Tasks can run outside the sandbox, and have GPUs: plane.Spec.NoSandbox, GPUs and GPUType, and RecordMachine.
 	Level28 uint32 = 28
 
 	Floor  = Cooperation // the level of the last release, and the lowest at which this program serves

@@ -268,6 +268,9 @@ func publicSpec(spec plane.Spec, owner string) plane.Spec {
 		AfterBatches: spec.AfterBatches,
 		CPUs:         spec.CPUs,
 		Memory:       spec.Memory,
+		NoSandbox:    spec.NoSandbox,
+		GPUs:         spec.GPUs,
+		GPUType:      spec.GPUType,
 	}
 }
 

@@ -349,13 +349,15 @@ func (o *Move) apply(m *stateMutator) (Result, error) {
 			"%d has read some of its standard input, which another would lack", o.ID)
 	}
 
-	// OnlyPeer is part of a ready task's key, so the task must leave the index before that changes.
-	if t.State == TaskPending && t.Waits == ForPeer {
+	// OnlyPeer and Origin are part of a ready task's key, so the task must leave the index before they change.
+	isReady := t.State == TaskPending && t.Waits == ForPeer
+	if isReady {
 		m.removeReady(&t)
-		t.OnlyPeer = o.Peer
+	}
+	t.OnlyPeer = o.Peer
+	m.recordRestarter(&t)
+	if isReady {
 		m.makeReady(m.loadSchedule(), &t)
-	} else {
-		t.OnlyPeer = o.Peer
 	}
 
 	if t.State == TaskRunning {

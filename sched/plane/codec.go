@@ -99,6 +99,7 @@ var opsByNumber = []func() Op{
 	55: func() Op { return &RetryWith{} },
 	56: func() Op { return &Revive{} },
 	57: func() Op { return &RenewFor{} },
+	58: func() Op { return &RecordMachine{} },
 }
 
 // Encode returns the body of a proposal: the tag of the part, the number of the op, and its fields.

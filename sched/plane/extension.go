@@ -21,6 +21,7 @@ const (
 	trueResultsFields
 	safeDefaultsFields
 	cooperationFields
+	level28Fields
 )
 
 // when returns a if the record has these fields, and else the empty set.
@@ -63,6 +64,16 @@ func (s *Spec) hasWayBackFields() bool { return s.CPUs > 0 || s.Log != "" || len
 // hasSafeDefaultsFields reports whether s uses a field that level.SafeDefaults has added to its encoding.
 func (s *Spec) hasSafeDefaultsFields() bool {
 	return s.ErrorLog != "" || s.LogMode != LogMode{} || s.Slurm || s.Login != "" || s.RetryCPUs
+}
+
+// hasLevel28Fields reports whether s uses a field that level.Level28 has added to its encoding.
+func (s *Spec) hasLevel28Fields() bool { return s.NoSandbox || s.GPUs > 0 || s.GPUType != "" }
+
+// level28Fields lists the fields of level.Level28.
+func (s *Spec) level28Fields(f *wire.FieldCodec) {
+	wire.Bools(f, &s.NoSandbox)
+	wire.Uints(f, &s.GPUs)
+	wire.String(f, &s.GPUType, NameMax)
 }
 
 // safeDefaultsFields lists the fields of level.SafeDefaults.

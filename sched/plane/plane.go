@@ -64,8 +64,8 @@ type leveledOp interface{ level() uint32 }
 
 // LevelOf implements state.OpMinFormatReporter.
 func (Part) LevelOf(body []byte) uint32 {
-	op, err := decodeOp(body)
-	if l, ok := op.(leveledOp); ok && err == nil {
+	op, _ := decodeOp(body) // an op that fails its check has a level too
+	if l, ok := op.(leveledOp); ok {
 		return l.level()
 	}
 	return 0 // an op that cannot be decoded gets here too; Apply refuses it

@@ -20,6 +20,9 @@ type Report struct {
 	Gate      string // HOST:PORT of its JSON protocol; "" if it has none
 
 	TaskMemory TaskMemory `level:"24"`
+
+	// Record does not travel by gossip. The sidecar reports its own, and the daemon answers with those of the log.
+	Record MachineRecord `level:"28"`
 }
 
 // Unmounted is a bit of Report.Runtimes: the peer has not mounted the drive. Earlier versions neither set nor read it.
@@ -34,13 +37,17 @@ func (w *Report) Draining() bool { return w.Slots > 0 && w.Capacity == 0 }
 
 func (w *Report) fields(f *wire.FieldCodec) {
 	wire.String(f, &w.Peer, OwnerMax)
-	extended := extensibleBool(f, &w.Available, w.TaskMemory != TaskMemory{})
+	added := wayBackFields.when(w.TaskMemory != TaskMemory{}) | level28Fields.when(!w.Record.IsZero())
+	added = boolWithAddedFields(f, &w.Available, added, wayBackFields|level28Fields)
 	wire.String(f, &w.Gate, KeyMax)
 	for _, v := range []*uint64{&w.Slots, &w.Capacity, &w.OtherLoad, &w.Memory, &w.Runtimes} {
 		wire.Uints(f, v)
 	}
-	if extended {
+	if added&wayBackFields != 0 {
 		wire.Uints(f, &w.TaskMemory.Limit, &w.TaskMemory.UsedReserved, &w.TaskMemory.UsedByOthers)
+	}
+	if added&level28Fields != 0 {
+		w.Record.fields(f)
 	}
 }
 

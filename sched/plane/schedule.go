@@ -107,6 +107,11 @@ func (t *Task) Ready() Ready {
 		CPUs:     t.CPUs,
 		Parent:   t.Parent,
 		Reserves: t.Memory > 0,
+
+		NoSandbox: t.NoSandbox,
+		GPUs:      t.GPUs,
+		GPUType:   t.GPUType,
+		Applicant: t.Applicant(),
 	}
 	ready.OnDrive = ready.Needs().IsLarge() && t.OnDrive()
 	return ready
@@ -114,7 +119,7 @@ func (t *Task) Ready() Ready {
 
 // readyListNames returns the name of the list in which t waits while it is ready, and that name below level.Everyday.
 func (t *Task) readyListNames() (list, legacyList string) {
-	requirements := t.requiredRuntime()
+	requirements := t.requiredRuntime() + t.admissionClass()
 	if peer := t.onlyPeer(); peer != "" {
 		return "@" + peer + " " + requirements, "@" + peer
 	}

@@ -88,6 +88,7 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 	remainders := map[uint64]uint64{}
 	for i := range o.Tasks {
 		t := Task{ID: m.nextToken(), Owner: o.Owner, Spec: o.Tasks[i], Submitted: m.opCtx.Time, OnlyPeer: o.onlyPeer}
+		m.recordSubmitter(&t)
 		if m.isPinnedToPeer(&t) {
 			t.OnlyPeer = t.ChosenPeer()
 		}

@@ -88,9 +88,9 @@ const (
 //
 // A confidential task keeps its details out of the log. Its Spec in the log has only the fields Home, Private,
 // Priority, Retries, Once and After, for a member Network and Login, since level.WayBack CPUs, Memory and AfterBatches,
-// and the limits of a RetryWith op. The peer that submitted the task stores the full Spec, and later the Ending, in a
-// local JSON file (worker.Secret). Because of these files, the JSON names of the fields of Spec and Ending must not
-// change.
+// the limits of a RetryWith op, and NoSandbox, GPUs and GPUType. The peer that submitted the task stores the full Spec,
+// and later the Ending, in a local JSON file (worker.Secret). Because of these files, the JSON names of the fields of
+// Spec and Ending must not change.
 type Spec struct {
 	Name     string   // the program's name, as shown to users
 	Runtime  string   // one of Runtimes; see also ForTrusting
@@ -152,6 +152,12 @@ type Spec struct {
 
 	Login     string `json:",omitempty" level:"26"` // a member's name on the submitting peer; see MemberOwner
 	RetryCPUs bool   `json:",omitempty" level:"26"` // CPUs comes from a RetryWith op
+
+	// The fields below need level.Level28.
+
+	NoSandbox bool   `json:",omitempty" level:"28"` // run as an ordinary process, on a machine that admits the task
+	GPUs      uint64 `json:",omitempty" level:"28"` // whole cards of one machine; only with NoSandbox
+	GPUType   string `json:",omitempty" level:"28"` // words that the names of these cards must have; "": any
 }
 
 func (s *Spec) fields(f *wire.FieldCodec) {
@@ -186,8 +192,9 @@ func (s *Spec) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &s.Parent)
 	wire.CopiedBytes(f, &s.Same, cacheKeyMax)
 	added := wayBackFields.when(s.hasWayBackFields()) | trueResultsFields.when(s.Label != "") |
-		safeDefaultsFields.when(s.hasSafeDefaultsFields())
-	added = boolWithAddedFields(f, &s.TrustCache, added, wayBackFields|trueResultsFields|safeDefaultsFields)
+		safeDefaultsFields.when(s.hasSafeDefaultsFields()) | level28Fields.when(s.hasLevel28Fields())
+	added = boolWithAddedFields(f, &s.TrustCache, added,
+		wayBackFields|trueResultsFields|safeDefaultsFields|level28Fields)
 	wire.List(f, &s.Like, similarityHashesMax, func(v *uint64) { wire.Uints(f, v) })
 
 	wire.Uints(f, &s.Input)
@@ -200,6 +207,9 @@ func (s *Spec) fields(f *wire.FieldCodec) {
 	}
 	if added&safeDefaultsFields != 0 {
 		s.safeDefaultsFields(f)
+	}
+	if added&level28Fields != 0 {
+		s.level28Fields(f)
 	}
 }
 
@@ -223,6 +233,9 @@ func (s *Spec) checkLimits() error {
 // check returns an error if s is invalid. It makes only the checks that need no access to the replicated state.
 func (s *Spec) check() error {
 	if err := s.checkLimits(); err != nil {
+		return err
+	}
+	if err := s.checkMode(); err != nil {
 		return err
 	}
 	if s.Home == "" {
@@ -368,6 +381,8 @@ type Task struct {
 	Revivable bool `level:"27"` // it was cancelled because of a task that it follows, and by no user: see Revive
 	Retried   bool `level:"27"` // it has become pending again after its end
 
+	Origin Origin `level:"28"` // only with NoSandbox
+
 	Expected                  int64 // run time in nanoseconds, as estimated when the task became ready; 0: unknown
 	Submitted, Started, Ended int64
 	Ending
@@ -383,6 +398,9 @@ func (t *Task) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &t.Batch)
 	wire.String(f, &t.Owner, OwnerMax)
 	t.Spec.fields(f)
+	if t.NoSandbox {
+		t.Origin.fields(f)
+	}
 	wire.Byte(f, &t.State)
 	wire.Byte(f, &t.Waits)
 	for _, v := range []*uint64{&t.Attempt, &t.Failures, &t.Lost, &t.Token, &t.Session, &t.orderVersion, &t.rank,
@@ -441,6 +459,11 @@ type Ready struct {
 	Reserves bool   `level:"24"` // Memory is reserved while the task runs
 	OnDrive  bool   `level:"24"` // as in Spec, but set only for a large task
 
+	NoSandbox bool      `level:"28"` // as in Spec
+	GPUs      uint64    `level:"28"` // as in Spec
+	GPUType   string    `level:"28"` // as in Spec
+	Applicant Applicant `level:"28"` // only with NoSandbox
+
 	sortKey []byte // its position among all ready tasks
 }
 
@@ -453,9 +476,19 @@ func (r *Ready) fields(f *wire.FieldCodec) {
 	amountFields(f, &r.Claims)
 	wire.Uints(f, &r.Input)
 	peerBlocksFields(f, &r.Near)
-	if extensibleBool(f, &r.Terminal, r.CPUs > 0 || r.Parent > 0 || r.Reserves || r.OnDrive) {
+
+	added := wayBackFields.when(r.CPUs > 0 || r.Parent > 0 || r.Reserves || r.OnDrive) |
+		level28Fields.when(r.NoSandbox || r.GPUs > 0 || r.GPUType != "" || r.Applicant != Applicant{})
+	added = boolWithAddedFields(f, &r.Terminal, added, wayBackFields|level28Fields)
+	if added&wayBackFields != 0 {
 		wire.Uints(f, &r.CPUs, &r.Parent)
 		wire.Bools(f, &r.Reserves, &r.OnDrive)
+	}
+	if added&level28Fields != 0 {
+		wire.Bools(f, &r.NoSandbox)
+		wire.Uints(f, &r.GPUs)
+		wire.String(f, &r.GPUType, NameMax)
+		r.Applicant.fields(f)
 	}
 }
 

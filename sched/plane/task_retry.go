@@ -189,6 +189,7 @@ func (m *stateMutator) reopenTask(t *Task) (Result, error) {
 	t.Lost = 0
 	t.endSeq = 0
 	t.Submitted = m.opCtx.Time
+	m.recordRestarter(t)
 	if !m.isPinnedToPeer(t) {
 		t.OnlyPeer = ""
 	}

@@ -12,7 +12,7 @@ import (
 
 const recordRetryDelay = 2 * time.Second // pause after a SetAbilities that has failed
 
-// noteAbilities wakes the recorder if the sidecar's runtimes have changed.
+// noteAbilities wakes the recorder if the sidecar's runtimes or its record have changed.
 func (p *SidecarBackend) noteAbilities(w plane.Report) {
 	runtimes := w.Runtimes &^ plane.Unmounted // the sidecar also sets this bit while the peer starts and stops
 	runtimes &^= plane.OnlyConfidential       // a script waits for a peer that pauses, and keeps its language
@@ -20,10 +20,12 @@ func (p *SidecarBackend) noteAbilities(w plane.Report) {
 		runtimes |= plane.Unmounted
 	}
 	p.reportedAbilities.Store(runtimes)
+	p.record.note(w.Record)
 	p.wakeRecorder()
 }
 
 func (p *SidecarBackend) wakeRecorder() {
+	p.record.wake()
 	if p.reportedAbilities.Load() != p.recordedAbilities.Load() {
 		clock.Wake(p.abilitiesChanged)
 	}
@@ -82,5 +84,5 @@ func (p *SidecarBackend) abilities(v plane.View) (plane.Reply, error) {
 		}
 		reply.Reports = append(reply.Reports, plane.Report{Peer: m.Name, Runtimes: runtimes})
 	}
-	return reply, nil
+	return reply, p.addMachineRecords(v, reply.Reports)
 }

@@ -71,6 +71,8 @@ type SidecarBackend struct {
 	reportedAbilities, recordedAbilities atomic.Uint64
 	abilitiesChanged                     chan struct{} // capacity 1: the two may differ
 
+	record recordKeeper
+
 	mu      sync.Mutex
 	alarms  map[uint64]controlPlaneTimeout
 	freshAt time.Duration // when the local state was last known to be up to date, by clock.Boot
@@ -115,6 +117,7 @@ func New(deps Deps) (*SidecarBackend, error) {
 		sidecar:          control.NewClient(deps.Data.Path),
 		alarmAdded:       make(chan struct{}, 1),
 		abilitiesChanged: make(chan struct{}, 1),
+		record:           recordKeeper{changed: make(chan struct{}, 1)},
 		freshAt:          clock.Boot(),
 		slowestDelay:     deps.Net.SlowestDelay,
 		startedAt:        time.Now(),
@@ -142,6 +145,7 @@ func (p *SidecarBackend) Run(ctx context.Context, listen func(dir, name string) 
 	var recorder sync.WaitGroup
 	defer recorder.Wait()
 	recorder.Go(func() { p.recordAbilities(ctx) })
+	recorder.Go(func() { p.keepMachineRecord(ctx) })
 
 	p.ringAlarms(ctx)
 	s.Close()
@@ -344,9 +348,10 @@ func (p *SidecarBackend) Ask(ctx context.Context, req plane.Ask, fresh bool) (pl
 	if err == nil && req.What == plane.AskGraph {
 		reply.Locks, err = p.fileLocks(r, index)
 	}
-	if req.What == plane.AskWork {
+	if err == nil && req.What == plane.AskWork {
 		// Reports travel by gossip, so the state does not have them.
 		reply.Reports = p.workerReports()
+		err = p.addMachineRecords(plane.NewView(r), reply.Reports)
 	}
 	return reply, age, err
 }
