@@ -247,6 +247,7 @@ const (
 	//   - The records of a removed member's backups keep its name: state.StoredBackup.
 	//   - A task has its submitter's limit on open files: plane.RunOptions.OpenFiles.
 	//   - Tasks can run outside the sandbox, and have GPUs: plane.Spec.NoSandbox, GPUs and GPUType, and RecordMachine.
+	//   - An attempt names its GPUs: plane.Take.Cards.
 	Level28 uint32 = 28
 
 	Floor  = Cooperation // the level of the last release, and the lowest at which this program serves

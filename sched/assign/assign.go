@@ -11,7 +11,7 @@
 // reports the death.
 //
 // A task may take several slots, and reserve memory. If such a task fits nowhere, one peer keeps room for it (room.go).
-// That choice is the only one that the log records (keeper.go).
+// That choice is the only one that the log records (keeper.go). A task with GPUs gets particular cards (cards.go).
 package assign
 
 import (
@@ -23,6 +23,7 @@ import (
 	"slices"
 
 	"dfs/net/plural"
+	"dfs/sched/gpu"
 	"dfs/sched/plane"
 )
 
@@ -34,6 +35,8 @@ type CandidatePeer struct {
 	running      load
 	isTimeSliced bool
 	kept         keptRoom
+	takenCards   gpu.Set
+	keptCards    keptCards
 	runningPIDs  map[uint64]bool // of the attempts of all peers
 
 	attempts     []startedLoad    // the oldest first; nil without plane.RoomFacts
@@ -76,6 +79,7 @@ func Candidates(reply plane.Reply) (peers []CandidatePeer) {
 
 		need := loadOf(a.Needs())
 		peers[i].add(need, a.Terminal)
+		peers[i].takenCards |= a.Cards
 		if n < len(reply.Room.Starts) {
 			peers[i].attempts = append(peers[i].attempts, startedLoad{need, reply.Room.Starts[n]})
 		}
@@ -136,8 +140,15 @@ func (c *CandidatePeer) Refusals(t plane.Ready) iter.Seq[string] {
 // NotMounted is the refusal of a peer without a mount.
 const NotMounted = "it has not mounted the drive, on which the task works"
 
-// AddTask adds t to the count of c's tasks.
-func (c *CandidatePeer) AddTask(t plane.Ready) { c.add(loadOf(t.Needs()), t.Terminal) }
+// AddTask adds t to the count of c's tasks, and returns the cards that it gets.
+func (c *CandidatePeer) AddTask(t plane.Ready) (cards gpu.Set) {
+	c.add(loadOf(t.Needs()), t.Terminal)
+	if t.GPUs > 0 {
+		cards = c.freeCards(&t).First(int(t.GPUs))
+		c.takenCards |= cards
+	}
+	return cards
+}
 
 func (c *CandidatePeer) add(need load, hasTerminal bool) {
 	if hasTerminal {
@@ -156,9 +167,10 @@ func (c *CandidatePeer) loadWithTask() uint64 {
 
 // Assignment says which peer should run a task. Why explains the choice to users.
 type Assignment struct {
-	Task uint64
-	Peer string
-	Why  string
+	Task  uint64
+	Peer  string
+	Why   string
+	Cards gpu.Set
 }
 
 // UnmetClaims returns the claims of t that exceed the free amount of their resource. A claim is an amount of a
@@ -187,7 +199,7 @@ func Plan(
 		// In a busy cluster most tasks find no room. Check that first, because Refuses formats a reason.
 		accepts := func(p CandidatePeer) bool { return p.fits(need, p.running) && !p.Refuses(t) }
 		return len(UnmetClaims(t, freeResources)) == 0 &&
-			(slices.ContainsFunc(peers, accepts) || len(keeper.candidates(&t)) > 0)
+			(slices.ContainsFunc(peers, accepts) || len(keeper.candidates(&t)) > 0 || keeper.cardKeeper(&t) != nil)
 	}
 
 	queues := newFairQueues(tasks, memberTasks)
@@ -205,7 +217,9 @@ func Plan(
 		}
 
 		if best < 0 {
-			keeper.keepRoom(t)
+			if !keeper.keep(t) {
+				queues.uncount(t)
+			}
 			continue
 		}
 
@@ -214,8 +228,8 @@ func Plan(
 		}
 
 		chosen := &peers[best]
-		plan = append(plan, Assignment{t.ID, chosen.Peer, explainChoice(chosen, peers, t, eligible)})
-		chosen.AddTask(*t)
+		why := explainChoice(chosen, peers, t, eligible)
+		plan = append(plan, Assignment{t.ID, chosen.Peer, why, chosen.AddTask(*t)})
 	}
 	return plan
 }

@@ -77,6 +77,11 @@ func (qs *fairQueues) next(fits func(plane.Ready) bool) *plane.Ready {
 	return t
 }
 
+// uncount is called if the task that next has returned neither gets nor keeps CPUs.
+func (qs *fairQueues) uncount(t *plane.Ready) {
+	cmp.Or(qs.members[t.Member()], &qs.nonMembers).slotsInUse -= t.Needs().CPUs
+}
+
 // skipToFitting drops the tasks before the first one that fits, and reports whether there is one.
 func (qs *fairQueues) skipToFitting(q *ownerQueue, fits func(plane.Ready) bool) bool {
 	first := slices.IndexFunc(q.waitingTasks, func(i int) bool { return fits(qs.tasks[i]) })

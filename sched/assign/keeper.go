@@ -45,25 +45,38 @@ func (c *CandidatePeer) shortage(t *plane.Ready) float64 {
 type roomKeeper struct {
 	peers         []CandidatePeer
 	keptForAnyone bool
+
+	keptCardsForAnyone bool // for a task that waits for more of them
 }
 
-// candidates returns the peers that may keep room for t.
+// candidates returns the peers that may keep room for t. A task keeps no CPUs or memory while its cards are taken.
 func (k *roomKeeper) candidates(t *plane.Ready) (peers []*CandidatePeer) {
 	if !t.Needs().IsLarge() || (k.keptForAnyone && t.OnlyPeer == "") {
 		return nil
 	}
 	for i := range k.peers {
-		if p := &k.peers[i]; p.kept.task == 0 && p.FitsWhenEmpty(*t) {
+		if p := &k.peers[i]; p.kept.task == 0 && p.hasCardsFor(t) && p.FitsWhenEmpty(*t) {
 			peers = append(peers, p)
 		}
 	}
 	return peers
 }
 
+// keep is called for a task that cannot start, and has a candidate or a cardKeeper. It reports whether t keeps CPUs.
+func (k *roomKeeper) keep(t *plane.Ready) bool {
+	if candidates := k.candidates(t); len(candidates) > 0 {
+		k.keepRoom(t, candidates)
+		return true
+	}
+
+	k.cardKeeper(t).keepCards(t)
+	k.keptCardsForAnyone = k.keptCardsForAnyone || t.OnlyPeer == ""
+	return false
+}
+
 // keepRoom makes later tasks of the plan leave room for t. The room stays on the peer that the log names. Otherwise it
 // goes to the peer whose blocking tasks are youngest, and among equal ones to the peer that is closest to having room.
-func (k *roomKeeper) keepRoom(t *plane.Ready) {
-	candidates := k.candidates(t)
+func (k *roomKeeper) keepRoom(t *plane.Ready, candidates []*CandidatePeer) {
 	youngest := slices.MinFunc(candidates, func(a, b *CandidatePeer) int {
 		return cmp.Or(cmp.Compare(b.blockedSince(t), a.blockedSince(t)), cmp.Compare(a.shortage(t), b.shortage(t)))
 	})
@@ -81,6 +94,7 @@ func (k *roomKeeper) keepRoom(t *plane.Ready) {
 	need := loadOf(t.Needs())
 	need.isWide = true // also a single kept slot must not go to a task that was taken in advance
 	keeper.kept = keptRoom{task: t.ID, load: need, all: !keeper.fits(need, load{})}
+	keeper.keepCards(t)
 	k.keptForAnyone = k.keptForAnyone || t.OnlyPeer == ""
 
 	// Without attempts, the task only waits for a Take of this plan.

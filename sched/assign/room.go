@@ -1,6 +1,7 @@
 package assign
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -58,6 +59,8 @@ func (c *CandidatePeer) lacksRoom(t *plane.Ready, need load) string {
 	switch {
 	case t.Terminal && c.Terminals >= terminalsMax:
 		return fmt.Sprintf("it has %d tasks at terminals, and capacity for %d", c.Terminals, terminalsMax)
+	case !c.hasCardsFor(t):
+		return c.explainTakenCards(t)
 	case isBusy && !anyIsWide && !offer.Fits(plane.Resources{CPUs: need.CPUs}, c.running.Resources):
 		return fmt.Sprintf("it has %s, and capacity for %d", plural.Count(c.SlotsInUse(), "task", "tasks"), c.Capacity)
 	case isBusy:
@@ -71,16 +74,20 @@ func (c *CandidatePeer) lacksRoom(t *plane.Ready, need load) string {
 // KeepsOut reports whether t would use room that c keeps for another task. The child of a running task may do so,
 // because its parent may wait for it, and the large task for the parent.
 func (c *CandidatePeer) KeepsOut(t plane.Ready) bool {
-	if c.kept.task == 0 || c.kept.task == t.ID || (t.Parent != 0 && c.runningPIDs[t.Parent]) {
+	if c.kept.task == 0 || c.kept.task == t.ID || c.isParentRunning(&t) {
 		return false
 	}
 	need := loadOf(t.Needs())
 	return (c.kept.all && need != load{}) || !c.fits(need, c.running.plus(c.kept.load))
 }
 
+func (c *CandidatePeer) isParentRunning(t *plane.Ready) bool {
+	return t.Parent != 0 && c.runningPIDs[t.Parent]
+}
+
 // lacksSize says why t would not fit on c even without other tasks, or returns "".
 func (c *CandidatePeer) lacksSize(t *plane.Ready, needs plane.Resources) string {
-	reason := c.OfferWhenEmpty().TooSmall(needs)
+	reason := cmp.Or(c.lacksCards(t), c.OfferWhenEmpty().TooSmall(needs))
 	if reason == "" && !t.Reserves && t.Memory > 0 && uint64(t.Memory) > c.Memory {
 		return fmt.Sprintf("it has %d MiB of memory free, the task may need %d", c.Memory>>20, t.Memory>>20)
 	}

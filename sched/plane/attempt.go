@@ -8,6 +8,7 @@ import (
 	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/wire"
+	"dfs/sched/gpu"
 )
 
 // Take assigns tasks to the peer named in the field Peer, and starts an attempt of each task. Only ready tasks can be
@@ -22,6 +23,8 @@ type Take struct {
 	Peer    string
 	IDs     []uint64
 	Why     []string // for each of IDs, a text that tells users why this peer was chosen
+
+	Cards []gpu.Set `level:"28"` // for the first of IDs, the cards of the attempt; see Add
 }
 
 func (o *Take) fields(f *wire.FieldCodec) {
@@ -29,6 +32,9 @@ func (o *Take) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Peer, OwnerMax)
 	wire.List(f, &o.IDs, idsPerOpMax, func(v *uint64) { wire.Uints(f, v) })
 	wire.List(f, &o.Why, idsPerOpMax, func(s *string) { wire.String(f, s, WhyMax) })
+	if f.More(len(o.Cards) > 0) {
+		wire.List(f, &o.Cards, idsPerOpMax, func(s *gpu.Set) { wire.Uints(f, (*uint64)(s)) })
+	}
 }
 
 func (o *Take) check() error {
@@ -49,7 +55,7 @@ func (o *Take) apply(m *stateMutator) (Result, error) {
 	for i, id := range o.IDs {
 		var t Task
 		if !m.load(key(keyTask, id), &t) || t.State != TaskPending || t.Waits != ForPeer || !t.mayRunOn(o.Peer) ||
-			!m.takeClaims(&t) {
+			uint64(o.cardsAt(i).Len()) != t.GPUs || !m.takeClaims(&t) {
 			continue
 		}
 		if err := m.addOwned(o.Session, keyTask, idName(id)); err != nil {
@@ -65,6 +71,7 @@ func (o *Take) apply(m *stateMutator) (Result, error) {
 		t.Session = o.Session
 		t.Peer = o.Peer
 		t.Why = o.Why[i]
+		t.Cards = o.cardsAt(i)
 		t.Attempt++
 		t.Started = m.opCtx.Time
 		t.Ended = 0
@@ -97,6 +104,7 @@ func (m *stateMutator) saveAttempt(t *Task) {
 		Terminal:  t.HasTerminal(),
 		Cancelled: t.Cancelled || t.Moving,
 		Stopped:   t.Stopped,
+		Cards:     t.Cards,
 	}
 	if m.hasLevel(level.WayBack) {
 		attempt.CPUs = t.CPUs

@@ -53,11 +53,6 @@ func boolWithAddedFields(f *wire.FieldCodec, v *bool, present, known addedFields
 	return present
 }
 
-// extensibleBool is boolWithAddedFields for a record to which only level.WayBack has added fields.
-func extensibleBool(f *wire.FieldCodec, v *bool, extended bool) bool {
-	return boolWithAddedFields(f, v, wayBackFields.when(extended), wayBackFields) != 0
-}
-
 // hasWayBackFields reports whether s uses a field that level.WayBack has added to its encoding.
 func (s *Spec) hasWayBackFields() bool { return s.CPUs > 0 || s.Log != "" || len(s.AfterBatches) > 0 }
 

@@ -7,25 +7,27 @@ import (
 )
 
 // needsOf returns the needs of a task. A terminal mostly waits for keystrokes, so it has no slot by default.
-func needsOf(cpus uint64, reserved int64, hasTerminal bool) Resources {
+func needsOf(cpus uint64, reserved int64, gpus uint64, hasTerminal bool) Resources {
 	if !hasTerminal {
 		cpus = max(cpus, 1)
 	}
-	return Resources{CPUs: cpus, Memory: uint64(reserved)}
+	return Resources{CPUs: cpus, Memory: uint64(reserved), GPUs: gpus}
 }
 
 // Needs returns the resources that the task takes while it runs.
-func (s *Spec) Needs() Resources { return needsOf(s.CPUs, s.Memory, s.HasTerminal()) }
+func (s *Spec) Needs() Resources { return needsOf(s.CPUs, s.Memory, s.GPUs, s.HasTerminal()) }
 
 // Needs returns the resources that the attempt takes.
-func (a *Attempt) Needs() Resources { return needsOf(a.CPUs, a.Memory, a.Terminal) }
+func (a *Attempt) Needs() Resources {
+	return needsOf(a.CPUs, a.Memory, uint64(a.Cards.Len()), a.Terminal)
+}
 
 // Needs returns the resources that the task takes while it runs.
 func (r *Ready) Needs() Resources {
 	if !r.Reserves {
-		return needsOf(r.CPUs, 0, r.Terminal)
+		return needsOf(r.CPUs, 0, r.GPUs, r.Terminal)
 	}
-	return needsOf(r.CPUs, r.Memory, r.Terminal)
+	return needsOf(r.CPUs, r.Memory, r.GPUs, r.Terminal)
 }
 
 // IsConfidential reports whether the task's details, and so its runtime, are not in the log.
@@ -54,7 +56,11 @@ func (w *Report) OfferWhenEmpty() Resources {
 }
 
 func (w *Report) offer(usedMemory uint64) Resources {
-	return Resources{CPUs: w.Slots, Memory: w.withinMemoryLimit(w.Memory + usedMemory)}
+	return Resources{
+		CPUs:   w.Slots,
+		Memory: w.withinMemoryLimit(w.Memory + usedMemory),
+		GPUs:   uint64(len(w.Record.Cards)),
+	}
 }
 
 // OnlyConfidential is a bit of Report.Runtimes: the peer has the setting task-cpus 0.

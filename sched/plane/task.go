@@ -8,6 +8,7 @@ import (
 
 	"dfs/net/fault"
 	"dfs/net/wire"
+	"dfs/sched/gpu"
 )
 
 // The records for tasks in the key-value store. The left column shows the parts of each key; 03 is the byte
@@ -381,7 +382,8 @@ type Task struct {
 	Revivable bool `level:"27"` // it was cancelled because of a task that it follows, and by no user: see Revive
 	Retried   bool `level:"27"` // it has become pending again after its end
 
-	Origin Origin `level:"28"` // only with NoSandbox
+	Origin Origin  `level:"28"` // only with NoSandbox
+	Cards  gpu.Set `level:"28"` // of the newest attempt; only with GPUs
 
 	Expected                  int64 // run time in nanoseconds, as estimated when the task became ready; 0: unknown
 	Submitted, Started, Ended int64
@@ -400,6 +402,9 @@ func (t *Task) fields(f *wire.FieldCodec) {
 	t.Spec.fields(f)
 	if t.NoSandbox {
 		t.Origin.fields(f)
+	}
+	if t.GPUs > 0 {
+		wire.Uints(f, (*uint64)(&t.Cards))
 	}
 	wire.Byte(f, &t.State)
 	wire.Byte(f, &t.Waits)
@@ -529,6 +534,8 @@ type Attempt struct {
 	CPUs   uint64 `level:"24"` // as in Spec
 	Memory int64  `level:"24"` // bytes that the attempt reserves
 	PID    uint64 `level:"24"` // as in Task
+
+	Cards gpu.Set `level:"28"` // as in Task
 }
 
 func (a *Attempt) fields(f *wire.FieldCodec) {
@@ -537,8 +544,14 @@ func (a *Attempt) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &a.Session)
 	wire.String(f, &a.Peer, OwnerMax)
 	wire.Bools(f, &a.Cancelled, &a.Stopped)
-	if extensibleBool(f, &a.Terminal, a.CPUs > 0 || a.Memory > 0 || a.PID > 0) {
+
+	added := wayBackFields.when(a.CPUs > 0 || a.Memory > 0 || a.PID > 0) | level28Fields.when(a.Cards != 0)
+	added = boolWithAddedFields(f, &a.Terminal, added, wayBackFields|level28Fields)
+	if added&wayBackFields != 0 {
 		wire.Uints(f, &a.CPUs, &a.PID)
 		wire.Ints(f, &a.Memory)
+	}
+	if added&level28Fields != 0 {
+		wire.Uints(f, (*uint64)(&a.Cards))
 	}
 }

@@ -420,7 +420,7 @@ func (f *planeFixture) checkTaskInvariants(tokens map[uint64]uint64) {
 			running++
 			isListed := func(a Attempt) bool {
 				return a == Attempt{t.ID, t.Token, t.Session, t.Peer, t.Cancelled, t.Stopped, t.HasTerminal(), t.CPUs,
-					a.Memory, a.PID} // the last two depend on the level
+					a.Memory, a.PID, t.Cards} // the memory and the PID depend on the level
 			}
 			if !slices.ContainsFunc(attempts, isListed) || tokens[t.ID] != t.Token {
 				f.t.Fatalf("its peer does not know of %+v", t)

@@ -159,11 +159,12 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 	options.As = options.As.Renumbered(w.opts.IDs.Users.Here, w.opts.IDs.Groups.Here)
 	job.Task.Env = options.Variables(env)
 
-	if !w.reserve(a) {
+	if !w.reserve(a) || !w.holdCards(ctx, &job, a.Cards) {
 		clock.Sleep(ctx, giveBackAfter) // or this peer could take it again and again until its next report
 		op.GiveBack = true
 		return op
 	}
+	defer w.releaseCards(a.Cards)
 
 	slot, err := w.slots.awaitSlot(ctx, job.ID, job.Task)
 	if err != nil {

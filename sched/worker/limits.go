@@ -64,13 +64,14 @@ func memoryOf(users []MemoryUser) (bytes uint64) {
 	return bytes / memoryStep * memoryStep
 }
 
-// reserve gives a the resources that it keeps even while it is frozen, which are all but its CPU slots. It returns
-// false if they do not fit beside those of earlier attempts. The plan has checked that too, but it cannot know of a
-// Take op that timed out and still reaches the log.
+// reserve gives a its memory, which it keeps even while it is frozen. It returns false if that does not fit beside the
+// memory of earlier attempts. The plan has checked that too, but it cannot know of a Take op that timed out and still
+// reaches the log.
 func (w *Worker) reserve(a *localAttempt) bool {
 	var none, reserved plane.Resources
 	needs := a.Needs()
 	needs.CPUs = 0
+	needs.GPUs = 0 // see holdCards
 	if needs == none {
 		return true
 	}

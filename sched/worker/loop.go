@@ -55,6 +55,7 @@ func (w *Worker) workLoop(ctx context.Context) {
 		clock.Sleep(ctx, retryDelay)
 	}
 
+	w.awaitCardsBriefly(ctx)
 	w.reportCapacity(ctx)
 	for w.workUntilIdle(ctx); ctx.Err() == nil; w.workUntilIdle(ctx) {
 		w.sleepUntilChange(ctx)
@@ -121,6 +122,7 @@ func (w *Worker) reportCapacity(ctx context.Context) { w.sendReport(ctx, w.capac
 // it only after a round trip to the leader, and tasks can be submitted before that.
 func (w *Worker) EnsureReported(ctx context.Context) {
 	if !w.hasReported.Load() {
+		w.awaitCardsBriefly(ctx)
 		w.sendReport(ctx, w.reportWithoutLoad())
 	}
 }
@@ -146,6 +148,7 @@ func (w *Worker) reportWithoutLoad() plane.Report {
 	report.Slots = uint64(w.slotCount())
 	report.Capacity = w.capacity()
 	report.Gate = w.opts.Gate()
+	report.Record.Cards = w.offeredCards()
 	report.Runtimes = w.Abilities()
 	if w.limits.Load().NoTasks {
 		report.Runtimes |= plane.OnlyConfidential
@@ -234,8 +237,7 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 
 	take := &plane.Take{Peer: self}
 	for _, assignment := range assigned {
-		take.IDs = append(take.IDs, assignment.Task)
-		take.Why = append(take.Why, assignment.Why)
+		take.Add(assignment.Task, assignment.Why, assignment.Cards)
 	}
 	if len(take.IDs) == 0 {
 		return nil
@@ -283,11 +285,12 @@ func (w *Worker) tasksToTake(
 	}
 
 	peers := assign.Candidates(reply)
-	assignments := assign.Plan(reply.Work, peers, reply.Bank.Free(), reply.Tasks...)
 	selfIndex := slices.IndexFunc(peers, func(p assign.CandidatePeer) bool { return p.Peer == self })
 	if selfIndex < 0 {
 		return nil, false // this peer is not a member yet
 	}
+	peers[selfIndex].MarkTaken(w.cardsInUse())
+	assignments := assign.Plan(reply.Work, peers, reply.Bank.Free(), reply.Tasks...)
 	w.recordRoom(ctx, peers[selfIndex].RoomOp(time.Now()))
 
 	plannedSince := map[uint64]time.Duration{}
@@ -316,8 +319,8 @@ func (w *Worker) tasksToTake(
 			}
 		case !peers[selfIndex].Refuses(readyByID[assignment.Task]):
 			why := assignment.Peer + " was chosen and did not take it"
-			assigned = append(assigned, assign.Assignment{Task: assignment.Task, Peer: self, Why: why})
-			peers[selfIndex].AddTask(readyByID[assignment.Task])
+			cards := peers[selfIndex].AddTask(readyByID[assignment.Task])
+			assigned = append(assigned, assign.Assignment{Task: assignment.Task, Peer: self, Why: why, Cards: cards})
 		}
 	}
 

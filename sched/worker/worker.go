@@ -33,6 +33,7 @@ import (
 	"dfs/cluster/machine"
 	"dfs/cluster/people"
 	"dfs/net/clock"
+	"dfs/sched/gpu"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"
 	"dfs/sched/trust"
@@ -51,6 +52,9 @@ type Options struct {
 
 	Limits     Limits        // see also SetLimits
 	MemoryFree func() uint64 // default: that of this machine
+
+	// FindCards returns the GPUs that this machine offers. Run calls it once. It may be nil.
+	FindCards func(context.Context) []plane.Card
 
 	WholeSandbox  bool // no layer of the sandbox is missing, so the tasks of a task group's members may run here
 	MemberNetwork bool // these tasks may use the network
@@ -138,6 +142,8 @@ type Job struct {
 	SaveCheckpoint func(ctx context.Context, state []byte) error // stores a checkpoint
 
 	Trusted bool // see package sched/trust
+
+	Cards *gpu.Set // the only GPUs that it may use; nil: it is in the sandbox, or the machine offers none
 }
 
 // Times of a worker.
@@ -183,6 +189,10 @@ type Worker struct {
 
 	mountTrustedTill atomic.Int64 // by w.clock; see awaitMount
 
+	createdAt  time.Time
+	cardsFound chan struct{} // closed when cards is set
+	cards      []plane.Card
+
 	mu           sync.Mutex
 	session      uint64
 	renewedAt    time.Duration // when the last successful renewal of the session was sent, by w.clock
@@ -194,6 +204,7 @@ type Worker struct {
 	lastActive   time.Duration            // when this peer last had an attempt
 	meanDuration time.Duration            // average duration of attempts
 	attempts     map[uint64]*localAttempt // by fencing token; an attempt stays until the state no longer lists it
+	heldCards    gpu.Set                  // see holdCards
 	feeds        map[uint64]*Feed         // by task id: the standard input of running tasks
 
 	// Only the work loop (Worker.workLoop) uses the following fields, so they need no lock.
@@ -244,6 +255,8 @@ func New(opts Options) *Worker {
 		tasksChanged:   make(chan struct{}, 1),
 		optionsChanged: make(chan struct{}, 1),
 		sessionOpened:  make(chan struct{}, 1),
+		createdAt:      time.Now(),
+		cardsFound:     make(chan struct{}),
 		slots:          newCPUSlotScheduler(),
 		outputs: outputStore{
 			dir:          filepath.Join(opts.Dir, "output"),
@@ -254,6 +267,9 @@ func New(opts Options) *Worker {
 		attempts:   map[uint64]*localAttempt{},
 		feeds:      map[uint64]*Feed{},
 		driveTasks: tasksNeedingMount{},
+	}
+	if opts.FindCards == nil {
+		close(w.cardsFound)
 	}
 	w.limits.Store(&opts.Limits)
 	w.slots.setSlots(w.slotCount())
@@ -269,6 +285,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	defer w.outputs.close()
 
 	var background sync.WaitGroup
+	background.Go(func() { w.findCards(ctx) })
 	background.Go(func() { w.watchTasks(ctx) })
 	background.Go(func() { w.encryptOldFiles(ctx) })
 

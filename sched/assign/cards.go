@@ -1,0 +1,105 @@
+package assign
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"dfs/net/plural"
+	"dfs/sched/gpu"
+	"dfs/sched/plane"
+)
+
+// keptCards are the cards that a peer keeps for waiting tasks.
+type keptCards struct {
+	cards gpu.Set
+	tasks []uint64
+}
+
+// MarkTaken tells c of cards that are in use, although the log lists no attempt for them.
+func (c *CandidatePeer) MarkTaken(cards gpu.Set) { c.takenCards |= cards }
+
+// matchingCards returns the cards of c that t could use, free or not.
+func (c *CandidatePeer) matchingCards(t *plane.Ready) gpu.Set {
+	return plane.CardsOfType(c.Record.Cards, t.GPUType)
+}
+
+// freeCards returns the cards of c that t may take now. The child of a running task may take kept cards; see KeepsOut.
+func (c *CandidatePeer) freeCards(t *plane.Ready) gpu.Set {
+	free := c.matchingCards(t) &^ c.takenCards
+	if c.isParentRunning(t) {
+		return free
+	}
+	return free &^ c.keptCards.cards
+}
+
+func (c *CandidatePeer) hasCardsFor(t *plane.Ready) bool {
+	return t.GPUs == 0 || uint64(c.freeCards(t).Len()) >= t.GPUs
+}
+
+// lacksCards says why c has too few cards for t even without other tasks, or returns "".
+func (c *CandidatePeer) lacksCards(t *plane.Ready) string {
+	if t.GPUs == 0 || uint64(c.matchingCards(t).Len()) >= t.GPUs {
+		return ""
+	}
+	if len(c.Record.Cards) == 0 {
+		return "it offers no GPUs: dfsd doctor, on that peer"
+	}
+
+	var names []string
+	for _, card := range c.Record.Cards {
+		names = append(names, card.Name)
+	}
+	slices.Sort(names)
+	return fmt.Sprintf("it offers %s (%s), and the task needs %s", plural.Count(len(names), "GPU", "GPUs"),
+		strings.Join(slices.Compact(names), ", "), describeNeed(t))
+}
+
+// explainTakenCards says why t must wait for cards of c.
+func (c *CandidatePeer) explainTakenCards(t *plane.Ready) string {
+	matching := c.matchingCards(t)
+	taken := matching &^ c.freeCards(t)
+	return fmt.Sprintf("its tasks use %d of %d suitable GPUs (index %v), and the task needs %s", taken.Len(),
+		matching.Len(), taken, describeNeed(t))
+}
+
+func describeNeed(t *plane.Ready) string {
+	if t.GPUType == "" {
+		return fmt.Sprint(t.GPUs)
+	}
+	return fmt.Sprintf("%d of the type %q", t.GPUs, t.GPUType)
+}
+
+// KeepsCardsFor returns the tasks for which Plan has kept cards on c that t could use.
+func (c *CandidatePeer) KeepsCardsFor(t plane.Ready) []uint64 {
+	if t.GPUs == 0 || c.matchingCards(&t)&c.keptCards.cards == 0 {
+		return nil
+	}
+	return c.keptCards.tasks
+}
+
+// keepCards makes later tasks of the plan leave the free cards that t needs.
+func (c *CandidatePeer) keepCards(t *plane.Ready) {
+	if cards := c.freeCards(t).First(int(t.GPUs)); t.GPUs > 0 && cards != 0 {
+		c.keptCards.cards |= cards
+		c.keptCards.tasks = append(c.keptCards.tasks, t.ID)
+	}
+}
+
+// cardKeeper returns the peer that should collect cards for t, or nil. Otherwise tasks with one GPU would take each
+// card that becomes free. The peer with the most free cards keeps them, and so stays the choice until another has more.
+func (k *roomKeeper) cardKeeper(t *plane.Ready) (keeper *CandidatePeer) {
+	if t.GPUs < 2 || (k.keptCardsForAnyone && t.OnlyPeer == "") {
+		return nil
+	}
+
+	most := 0
+	for i := range k.peers {
+		p := &k.peers[i]
+		if free := p.freeCards(t).Len(); free > most && p.FitsWhenEmpty(*t) {
+			keeper = p
+			most = free
+		}
+	}
+	return keeper
+}
