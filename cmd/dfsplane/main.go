@@ -41,8 +41,9 @@ import (
 
 // Names in the data directory.
 const (
-	socketName = control.SocketName
-	lockName   = "plane.lock"
+	socketName   = control.SocketName
+	lockName     = "plane.lock"
+	attemptsName = "attempts" // see runner.Options.Records
 )
 
 const connsMax = 4096 // connections to the socket; most of them wait for something
@@ -192,6 +193,7 @@ func run(ctx context.Context, settings sidecarSettings) error {
 	taskRunner, err := runner.New(runner.Options{
 		Weaker:  settings.weakerSandbox,
 		Log:     logger,
+		Records: filepath.Join(data, attemptsName),
 		Further: extraTaskPaths(settings.paths, logger),
 	})
 	if err != nil {

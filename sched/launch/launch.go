@@ -82,8 +82,13 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 	options, env := task.RunOptions()
 	// A program without namespaces uses the submitter's mount itself. While that peer stops or starts, its mount point
 	// is a directory of the local disk.
-	if attempt.Trusted && s.runner.Bare() && !isMounted(task.Mount) {
+	if attempt.Trusted && (s.runner.Bare() || task.NoSandbox) && !isMounted(task.Mount) {
 		attempt.Task.Mount = ""
+	}
+	if mount := attempt.Task.Mount; task.NoSandbox && task.OnDrive() && mount != "" && mount != attempt.Mount &&
+		!attempt.Trusted {
+		return nil, fault.New("task", fault.Unsupported,
+			"outside the sandbox the task needs the drive at %s, but this peer mounts it at %s", mount, attempt.Mount)
 	}
 
 	host := s.service.NewHost(attempt)

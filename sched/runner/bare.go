@@ -1,11 +1,13 @@
 package runner
 
 import (
+	"crypto/rand"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"syscall"
 
 	"dfs/net/bytetext"
@@ -37,19 +39,31 @@ func (r *Runner) Bare() bool { return r.noNamespaces }
 // attemptDir is the directory of an attempt without namespaces. It replaces the private directories of a sandbox.
 type attemptDir string
 
-// newAttemptDir makes the directory, and changes spec to use it.
-func newAttemptDir(spec *jail.Spec) (attemptDir, error) {
+const attemptDirPrefix = "dfs-task-"
+
+// newAttemptDir makes the directory, and changes spec to use it. The caller must call remove in the end.
+func newAttemptDir(spec *jail.Spec) (dir attemptDir, remove func(), err error) {
 	parent, err := filepath.Abs(os.TempDir())
 	if err != nil {
-		return "", err
-	}
-	spec.Bare, err = os.MkdirTemp(parent, "dfs-task-")
-	if err != nil {
-		return "", err
+		return "", nil, err
 	}
 
-	d := attemptDir(spec.Bare)
-	for _, dir := range []string{spec.Home(), spec.WorkDir(), spec.TempDir(), d.programPath("")} {
+	dir = attemptDir(filepath.Join(parent, newAttemptDirName()))
+	remove = func() { _ = removeTree(string(dir)) } // the rest is left to the machine's cleaning of /tmp
+	if err := dir.create(spec); err != nil {
+		remove()
+		return "", nil, err
+	}
+	return dir, remove, nil
+}
+
+// newAttemptDirName returns a name that nobody can guess. It is short, because the path of a socket has 107 bytes.
+func newAttemptDirName() string { return attemptDirPrefix + strings.ToLower(rand.Text()[:12]) }
+
+// create makes d with its contents, and changes spec to use it.
+func (d attemptDir) create(spec *jail.Spec) (err error) {
+	spec.Bare = string(d)
+	for _, dir := range append([]string{spec.Bare, d.programPath("")}, d.writableDirs()...) {
 		if err == nil {
 			err = os.Mkdir(dir, 0o700)
 		}
@@ -58,14 +72,19 @@ func newAttemptDir(spec *jail.Spec) (attemptDir, error) {
 		err = writeProgram(d.programPath(spec.Name), spec.Program)
 	}
 	if err != nil {
-		d.remove()
-		return "", fmt.Errorf("prepare the task's directory: %w", err)
+		return fmt.Errorf("prepare the task's directory: %w", err)
 	}
 
 	if spec.Dir == jail.WorkDir {
 		spec.Dir = bytetext.Text(spec.WorkDir())
 	}
-	return d, nil
+	return nil
+}
+
+// writableDirs returns the directories in d that are for the program's own files.
+func (d attemptDir) writableDirs() []string {
+	spec := jail.Spec{Bare: string(d)}
+	return []string{spec.Home(), spec.WorkDir(), spec.TempDir()}
 }
 
 // writeProgram keeps forks from inheriting the open file, which the kernel would then refuse to execute.
@@ -77,13 +96,17 @@ func writeProgram(name string, program []byte) error {
 
 func (d attemptDir) programPath(name string) string { return filepath.Join(string(d), "run", name) }
 
-// remove also removes read-only directories. After an error, the rest is left to the machine's cleaning of /tmp.
-func (d attemptDir) remove() {
-	_ = filepath.WalkDir(string(d), func(name string, e fs.DirEntry, err error) error {
+// removeTree is like os.RemoveAll, but also removes read-only directories.
+func removeTree(top string) error {
+	if os.RemoveAll(top) == nil {
+		return nil
+	}
+
+	_ = filepath.WalkDir(top, func(name string, e fs.DirEntry, err error) error {
 		if err == nil && e.IsDir() {
 			_ = os.Chmod(name, 0o700)
 		}
 		return nil
 	})
-	_ = os.RemoveAll(string(d))
+	return os.RemoveAll(top)
 }

@@ -41,7 +41,7 @@ func explainLimits(out *Outcome, spec *jail.Spec, exit jail.ExitInfo, lastOutput
 	}
 	const useDrive = "--env TMPDIR=DIR puts temporary files into a directory of the drive"
 	switch {
-	case exit.OutOfMemory && !exit.Evicted:
+	case exit.OutOfMemory && !exit.Evicted && !spec.Direct:
 		appendHint("files in its /tmp and home count as memory: " + useDrive)
 	case exit.ScratchFull || (exit.HadScratch && mentions("no space left on device")):
 		size, _ := spec.ScratchLimits(exit.RlimitOnly)

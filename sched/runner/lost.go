@@ -29,13 +29,17 @@ func (p *Process) reportLostFiles(out Outcome) Outcome {
 		lines = append(lines, out.Err)
 	}
 	out.Err = "the program ended with 0, but " + strings.Join(lines, "\n") + "\n" + lostFilesAdvice
+	if p.job.NoSandbox {
+		out.Err += "$TMPDIR"
+	} else {
+		out.Err += "/tmp, and --env HOME=/tmp puts the home there"
+	}
 	out.ExitCode = 1
 	out.LostFiles = true
 	return out
 }
 
-const lostFilesAdvice = "--out DIR keeps the files that a task writes into $DFS_OUT; " +
-	"scratch files belong in /tmp, and --env HOME=/tmp puts the home there"
+const lostFilesAdvice = "--out DIR keeps the files that a task writes into $DFS_OUT; scratch files belong in "
 
 // describe returns a line for each directory that had files.
 func (l lostFiles) describe(homeFlag string) (lines []string) {

@@ -64,23 +64,27 @@ func (r *Runner) runNative(p *Process) Outcome {
 	}
 	spec.OnLinger = p.beginLinger
 	spec.Binds = slices.Clone(job.Binds)
-	if r.opts.Further != nil {
+	if r.opts.Further != nil && !job.NoSandbox {
 		spec.Further = r.opts.Further()
 	}
 
 	spec.Name = safeFileName(job.Name)
 	spec.Program = job.Program
 	copyPath := jail.ProgramPath(spec.Name)
-	if job.Trusted && r.noNamespaces && job.As == nil {
-		dir, err := newAttemptDir(&spec)
+	if job.NoSandbox || (job.Trusted && r.noNamespaces && job.As == nil) {
+		newDir := newAttemptDir
+		if job.NoSandbox {
+			newDir = r.newDirectDir
+		}
+		dir, remove, err := newDir(&spec)
 		if err != nil {
 			return refusal(fault.Text(err))
 		}
-		defer dir.remove()
+		defer remove()
 		copyPath = dir.programPath(spec.Name)
 	}
 
-	if job.Trusted && r.trustedNote != "" {
+	if job.Trusted && r.trustedNote != "" && !job.NoSandbox {
 		p.note("this task runs " + r.trustedNote)
 	}
 
@@ -105,6 +109,12 @@ func (r *Runner) runNative(p *Process) Outcome {
 		}
 	}
 
+	if job.NoSandbox {
+		if err := attemptDir(spec.Bare).handOver(job.As); err != nil {
+			return refusal("prepare the task's directory: " + fault.Text(err))
+		}
+	}
+
 	streams := &sandboxStdio{process: p}
 	defer streams.close()
 	pipes, conn, err := streams.open(spec.Talk)
@@ -121,7 +131,11 @@ func (r *Runner) runNative(p *Process) Outcome {
 	p.attach(sandboxProcessAdapter{sandbox})
 	var report *protocol.DoneReport
 	if conn != nil {
-		go func() { sandbox.Wait(); p.cancelCalls() }() // ends a call whose program has gone
+		go func() { // ends a call whose program has gone
+			sandbox.Wait()
+			p.cancelCalls()
+			streams.limitWaits()
+		}()
 		if report, err = p.talkToPython(conn); err != nil && !errors.Is(err, io.EOF) {
 			sandbox.Kill()
 		}
@@ -129,6 +143,7 @@ func (r *Runner) runNative(p *Process) Outcome {
 
 	exit := sandbox.Wait()
 	p.detach()
+	streams.limitWaits()
 	streams.drain()
 
 	out := sandboxOutcome(p, exit, report)

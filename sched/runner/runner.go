@@ -39,6 +39,7 @@ type Options struct {
 	Log    *slog.Logger // default none
 
 	Scratch string // has the TMPDIR of each job with NoSandbox; default: DefaultScratch
+	Records string // a directory of this Runner alone, from which the next one learns of such jobs; may be ""
 
 	Further func() map[string]string // returns jail.Spec.Further for each native program; may be nil
 }
@@ -52,14 +53,17 @@ type Runner struct {
 	trustedNote  string // see RuntimeAvailability.Trusted
 	noNamespaces bool   // see Bare
 
+	hasOldProcesses bool   // those of an earlier Runner did not end
+	removeOldFiles  func() // see endOldAttempts
+
 	mu            sync.Mutex
 	closed        bool
 	processesByID map[string]*Process
-	attempts      sync.WaitGroup // has one count for each running attempt
+	attempts      sync.WaitGroup // has one count for each running attempt, and for removeOldFiles
 }
 
 // New returns a Runner. It finds out which runtimes work on this machine, and runs a trial command in a sandbox for
-// that purpose. The caller must also call Run.
+// that purpose. It kills the processes that an earlier Runner has left behind. The caller must also call Run.
 func New(opts Options) (*Runner, error) {
 	switch {
 	case opts.Binary != "":
@@ -75,7 +79,9 @@ func New(opts Options) (*Runner, error) {
 
 	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
 	opts.Warm = cmp.Or(opts.Warm, 2)
+	opts.Scratch = cmp.Or(opts.Scratch, DefaultScratch)
 	r := &Runner{opts: opts, pool: newWorkerPool(opts), processesByID: map[string]*Process{}}
+	r.removeOldFiles = r.endOldAttempts()
 
 	workerMissing := jail.WorkerMissing()
 	sandboxMissing := jail.SandboxMissing(opts.Binary, opts.Weaker)
@@ -105,6 +111,7 @@ func New(opts Options) (*Runner, error) {
 // Run keeps idle workers ready for new jobs, until ctx ends. Then it kills all running attempts and all workers, and
 // returns when they are gone.
 func (r *Runner) Run(ctx context.Context) error {
+	r.attempts.Go(r.removeOldFiles)
 	r.pool.run(ctx)
 
 	r.mu.Lock()
@@ -150,6 +157,9 @@ func (r *Runner) missingReason(runtime string) string {
 // down.
 func (r *Runner) Start(ctx context.Context, job Job) (*Process, error) {
 	job.Weaker = job.Weaker || r.opts.Weaker || job.Trusted
+	if uid := os.Getuid(); job.NoSandbox && uid > 0 && job.As != nil && int(job.As.UID) != uid {
+		return nil, fault.New("runner", fault.Permission, "only root can run a task as UID %d", job.As.UID)
+	}
 	job, err := job.withDefaults(r.opts.Limits)
 	if err != nil {
 		return nil, err
@@ -158,6 +168,12 @@ func (r *Runner) Start(ctx context.Context, job Job) (*Process, error) {
 	runProgram, err := r.chooseRunFunc(job)
 	if err != nil {
 		return nil, err
+	}
+
+	if job.NoSandbox {
+		if err := job.useAccount(); err != nil {
+			return nil, err
+		}
 	}
 
 	p := newProcess(ctx, job)
@@ -189,10 +205,6 @@ type runFunc func(p *Process) Outcome
 // chooseRunFunc chooses the runtime for job, and returns the function that will run the program. It starts nothing. It
 // returns an error if this machine lacks that runtime.
 func (r *Runner) chooseRunFunc(job Job) (runFunc, error) {
-	if job.NoSandbox {
-		return nil, fault.New("runner", fault.Unsupported, "%s", r.NoSandboxMissing(job.Trusted))
-	}
-
 	name := job.Runtime
 	run := r.runAuto
 	switch job.Runtime {
@@ -217,6 +229,9 @@ func (r *Runner) chooseRunFunc(job Job) (runFunc, error) {
 			job.Runtime)
 	}
 
+	if job.NoSandbox {
+		return run, r.checkNoSandbox(job, name)
+	}
 	if missing := r.missingReason(name); missing != "" && !(name == Native && job.Weaker) {
 		return nil, fault.New("runner", fault.Unsupported, "%s: %s", name, missing)
 	}

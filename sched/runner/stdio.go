@@ -1,9 +1,11 @@
 package runner
 
 import (
+	"errors"
 	"io"
 	"os"
 	"sync"
+	"time"
 
 	"dfs/sched/runner/jail"
 	"dfs/sched/runner/protocol"
@@ -11,11 +13,12 @@ import (
 
 // sandboxStdio connects a sandbox with the reader and the writers of its job.
 type sandboxStdio struct {
-	process       *Process
-	childFiles    []*os.File // closed once the program has them
-	parentFiles   []*os.File
-	outputCopiers sync.WaitGroup
-	watchedInput  *os.File // one of parentFiles, or nil; see Job.WatchStdin
+	process            *Process
+	childFiles         []*os.File // closed once the program has them
+	parentFiles        []*os.File
+	outputCopiers      sync.WaitGroup
+	outputs, talkPipes []*os.File // parts of parentFiles
+	watchedInput       *os.File   // one of parentFiles, or nil; see Job.WatchStdin
 }
 
 // open creates the pipes of the program. If usesProtocol is true, it also creates a connection for calls.
@@ -36,6 +39,7 @@ func (s *sandboxStdio) open(usesProtocol bool) (jail.Pipes, *protocol.Conn, erro
 		}
 		s.childFiles = append(s.childFiles, childWrite)
 		s.parentFiles = append(s.parentFiles, parentRead)
+		s.talkPipes = []*os.File{parentRead, parentWrite}
 		pipes.TalkIn = childRead
 		pipes.TalkOut = childWrite
 		conn = protocol.New(parentRead, parentWrite, protocol.ToRunnerMax)
@@ -136,20 +140,47 @@ func (s *sandboxStdio) outputPipe(to *outputStream) (*os.File, error) {
 	return childWrite, nil
 }
 
-// copyOutput copies until the program's end of the given file is closed.
+// copyOutput copies until the program's end of the given file is closed, or until it is empty after limitWaits.
 func (s *sandboxStdio) copyOutput(from *os.File, to *outputStream) {
+	s.outputs = append(s.outputs, from)
 	s.outputCopiers.Go(func() {
 		b := make([]byte, 32<<10)
-		for {
-			n, err := from.Read(b)
-			if n > 0 {
+		var err error
+		for err == nil {
+			var n int
+			if n, err = from.Read(b); n > 0 {
 				s.process.writeOutput(to, b[:n])
 			}
-			if err != nil {
+		}
+
+		for left := bufferedOutputMax; left > 0 && errors.Is(err, os.ErrDeadlineExceeded); {
+			n := readBuffered(from, b)
+			if n == 0 {
 				return
 			}
+			s.process.writeOutput(to, b[:n])
+			left -= n
 		}
 	})
+}
+
+// bufferedOutputMax is more than a pipe holds, which is at most 1 MiB unless root has raised that limit.
+const bufferedOutputMax = 16 << 20
+
+// limitWaits is called when no process of the attempt is left. A direct attempt may have passed its pipes to other
+// processes, such as the master of an ssh connection, which must not keep it from ending.
+func (s *sandboxStdio) limitWaits() {
+	if !s.process.job.NoSandbox {
+		return
+	}
+
+	const lastMessageTime = 10 * time.Second
+	for _, f := range s.outputs {
+		_ = f.SetReadDeadline(time.Now()) // it may be closed already
+	}
+	for _, f := range s.talkPipes {
+		_ = f.SetDeadline(time.Now().Add(lastMessageTime))
+	}
 }
 
 // closeChildFiles closes this process's copies of the program's pipe ends.

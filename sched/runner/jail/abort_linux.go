@@ -32,7 +32,10 @@ func (d *scratchDirs) checkAbort() bool {
 	}
 
 	var text []byte
-	if home.Control(func(dir uintptr) { text = readAbortFile(int(dir)) }) != nil {
+	read := func(dir uintptr) {
+		_ = WithFileRights(d.user, func() { text = readAbortFile(int(dir)) }) // as in lostFiles
+	}
+	if home.Control(read) != nil {
 		return false
 	}
 	line, _, isWhole := bytes.Cut(text, []byte("\n"))

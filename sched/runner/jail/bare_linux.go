@@ -15,10 +15,11 @@ import (
 // mistakes, but not against attacks: the program can reach its user's sockets.
 
 // bareScript is like buildScript, for a bare sandbox.
-func (s *Spec) bareScript(abi int) *syscallScript {
+func (s *Spec) bareScript(group *controlGroup, abi int) *syscallScript {
 	script := newScript()
 	script.programPID = script.newCell(-1)
 	script.connectorPID = script.newCell(-1)
+	script.groupKillFD = script.newCell(-1)
 	script.connectListenerFD = -1
 
 	script.describe("prepare the first process")
@@ -30,28 +31,43 @@ func (s *Spec) bareScript(abi int) *syscallScript {
 
 	script.describe("list its processes in /proc")
 	script.childListFD = script.openChildList().result()
-	rules := script.newRuleset(abi)
-	s.allowBare(rules)
 
-	script.describe("start a process")
-	fork := script.call(unix.SYS_CLONE, int(unix.SIGCHLD))
-	fork.storeResultIn(script.programPID)
-	script.call(unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, int(unix.SIGKILL))
+	var rules landlockRuleset
+	var forks []syscallStepHandle
+	if s.Direct {
+		forks = script.forkIntoGroup(group)
+	} else {
+		rules = script.newRuleset(abi)
+		s.allowBare(rules)
+		script.describe("start a process")
+		forks = append(forks, script.call(unix.SYS_CLONE, int(unix.SIGCHLD)))
+	}
+
 	script.setOOMScore(script.openOOMScore(), taskOOMScore)
 	script.prepareProgram(s)
+	if s.As != nil {
+		script.leaveRoot(*s.As)
+	}
+	script.call(unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, int(unix.SIGKILL)) // a change of the user clears it
 
 	script.describe("its working directory", string(s.Dir))
 	script.call(unix.SYS_CHDIR, string(s.Dir))
 	script.describe("give up new privileges")
 	script.call(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1)
-	rules.enforce()
-
-	if filter, err := bareFilter(); err == nil {
-		script.call(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, script.putFilter(filter)).tolerate()
+	if s.Direct {
+		script.execute(s, dedupeEnv(s.Env))
+	} else {
+		rules.enforce()
+		if filter, err := bareFilter(); err == nil {
+			script.call(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, script.putFilter(filter)).tolerate()
+		}
+		script.execute(s, s.findAccount().environment(s.Env))
 	}
 
-	script.execute(s.Argv, s.findAccount().environment(s.Env))
-	fork.onSuccessJumpHere()
+	for _, fork := range forks {
+		fork.storeResultIn(script.programPID)
+		fork.onSuccessJumpHere()
+	}
 	script.measureStep = uint32(len(script.stepList))
 	script.call(stopStep)
 	return script
@@ -113,6 +129,9 @@ func (b *Sandbox) killBare() {
 //go:nosplit
 //go:norace
 func killChildren(childListFD uintptr) {
+	pid1.signal = '1'
+	rawSyscall(unix.SYS_WRITE, uintptr(*cellValue(pid1.groupKillFD)), uintptr(unsafe.Pointer(&pid1.signal)), 1, 0)
+
 	for text := &pid1.childPIDText; ; {
 		n, errno := rawSyscall(unix.SYS_PREAD64, childListFD, uintptr(unsafe.Pointer(text)), unsafe.Sizeof(*text), 0)
 		if errno != 0 {

@@ -133,14 +133,16 @@ type controlGroup struct {
 	startedInside                  bool // the first process began in unifiedDir
 }
 
+// NewGroupName returns an unused name for a control group. The number of this process is not enough: a killed runner
+// may have had it, and one in another container may.
+func NewGroupName() string { return fmt.Sprintf("%s%d.%x", groupPrefix, os.Getpid(), rand.Uint64()) }
+
 // newGroup makes a group with a limit of memory in bytes and of processes.
-func (h cgroupHierarchy) newGroup(memory int64, processes int) (*controlGroup, error) {
+func (h cgroupHierarchy) newGroup(name string, memory int64, processes int) (*controlGroup, error) {
 	// This is enough for process 1 to greet the runner, but not for a program. The runner can neither reap a process
 	// that dies before its greeting, nor tell why it died.
 	memory = max(memory, 128<<10)
 
-	// The number of this process is not unique: a killed runner may have had it, and one in another container may.
-	name := fmt.Sprintf("%s%d.%x", groupPrefix, os.Getpid(), rand.Uint64())
 	g := &controlGroup{hasLimits: h.canLimit()}
 
 	var errs []error
@@ -230,9 +232,11 @@ func writeSetting(file, value string) error {
 	return nil
 }
 
-// remove removes the group. After the last process has ended, the kernel may need a moment.
-func (g *controlGroup) remove() {
-	for _, dir := range g.dirs() {
+func (g *controlGroup) remove() { removeGroupDirs(g.dirs()) }
+
+// removeGroupDirs removes empty groups. After the last process has ended, the kernel may need a moment.
+func removeGroupDirs(dirs []string) {
+	for _, dir := range dirs {
 		for range 100 {
 			if err := unix.Rmdir(dir); !errors.Is(err, unix.EBUSY) {
 				break

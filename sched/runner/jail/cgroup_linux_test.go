@@ -242,7 +242,7 @@ func TestLimitsAreSetInSpiteOfSignals(t *testing.T) {
 	})
 
 	for range 100 {
-		group, err := hierarchy.newGroup(64<<20, 8)
+		group, err := hierarchy.newGroup(NewGroupName(), 64<<20, 8)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -319,7 +319,7 @@ func TestNewCgroupAvoidsNamesOfOtherRunners(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := hierarchy.newGroup(1<<20, 1); err != nil {
+	if _, err := hierarchy.newGroup(NewGroupName(), 1<<20, 1); err != nil {
 		t.Error(err)
 	}
 }

@@ -291,7 +291,7 @@ func callStep(i uint32) (uintptr, unix.Errno) {
 func nextStep(i uint32, result uintptr, errno unix.Errno) (next uint32, ok bool) {
 	step := stepAt(i)
 	switch tolerated, code := &step.toleratedErrnos, uint8(errno); {
-	case errno == 0 && step.nr == unix.SYS_CLONE && result == 0:
+	case errno == 0 && (step.nr == unix.SYS_CLONE || step.nr == unix.SYS_CLONE3) && result == 0:
 		return i + 1, true
 	case errno == 0:
 		if step.result != 0 {
@@ -400,6 +400,7 @@ func supervise() bool {
 			continue
 		}
 		if signalGroup(group, 0) != 0 {
+			group = noGroup        // another process may get the number
 			if hasUnreadSignal() { // it may have awaitAllFlag
 				continue
 			}
@@ -412,6 +413,9 @@ func supervise() bool {
 		}
 	}
 }
+
+// noGroup is a process group as kill(2) takes it, with a number that no process can have.
+const noGroup = ^uintptr(1 << 30)
 
 const groupPollNanos = 20_000_000
 

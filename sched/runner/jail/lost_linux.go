@@ -12,6 +12,7 @@ import (
 // scratchDirs are these two directories of a sandbox. They are nil if it has not started.
 type scratchDirs struct {
 	home, work *os.File
+	user       *Identity           // can change the files of the machine in them, so they are read with its rights; may be nil
 	onAbort    func(reason string) // see Spec.OnAbort
 }
 
@@ -48,6 +49,7 @@ func (d *scratchDirs) receive(control []byte) {
 
 // openBare opens the directories of a bare sandbox. A missing one has no files.
 func (d *scratchDirs) openBare(spec *Spec) {
+	d.user = spec.As
 	d.home, _ = os.Open(spec.Home())
 	d.work, _ = os.Open(spec.WorkDir())
 	d.watchAbort()
@@ -60,7 +62,11 @@ func (d *scratchDirs) close() {
 
 // lostFiles returns ExitInfo.LostInHome and ExitInfo.LostInDir.
 func (d *scratchDirs) lostFiles() (inHome, inDir []string) {
-	return appendVisibleFiles(nil, d.home, "", goModuleCache), appendVisibleFiles(nil, d.work, "", "")
+	_ = WithFileRights(d.user, func() { // it fails only if the program could not start either
+		inHome = appendVisibleFiles(nil, d.home, "", goModuleCache)
+		inDir = appendVisibleFiles(nil, d.work, "", "")
+	})
+	return inHome, inDir
 }
 
 // goModuleCache is the only cache of a common tool that lies in the home, and is not hidden.

@@ -18,10 +18,6 @@ import (
 func (s *Spec) buildScript(
 	mounts hostMounts, groups []groupView, connector connectProxyLauncher, abi int,
 ) *syscallScript {
-	if s.Bare != "" {
-		return s.bareScript(abi)
-	}
-
 	script := newScript()
 	script.programPID = script.newCell(-1)
 	script.connectorPID = script.newCell(-1)
@@ -69,7 +65,7 @@ func (s *Spec) buildScript(
 	rules.enforce()
 	script.dropCapabilities()
 	script.filterSyscalls(&connector)
-	script.execute(s.Argv, account.environment(s.Env))
+	script.execute(s, account.environment(s.Env))
 	fork.onSuccessJumpHere()
 	script.setOOMScore(oomScore, ownOOMScore())
 	connector.addServingSteps(script)
@@ -115,7 +111,9 @@ func (s *syscallScript) prepareProgram(spec *Spec) {
 
 	s.call(unix.SYS_SETPRIORITY, unix.PRIO_PROCESS, 0, taskNice).tolerate() // ours may be lower
 	s.setAffinity(spec.affinity)
-	setRlimit(unix.RLIMIT_CORE, 0, 0)
+	if !spec.Direct {
+		setRlimit(unix.RLIMIT_CORE, 0, 0)
+	}
 	setRlimit(unix.RLIMIT_NOFILE, spec.OpenFiles.Soft, spec.OpenFiles.Hard)
 	for fd := 0; fd < talkInFD || (spec.Talk && fd <= talkOutFD); fd++ {
 		s.call(unix.SYS_FCNTL, fd, unix.F_SETFD, 0)
@@ -150,14 +148,15 @@ func dedupeEnv(env []string) (vars []string) {
 }
 
 // execute finds the program as exec.LookPath does, and executes it.
-func (s *syscallScript) execute(argv, env []string) {
-	name := argv[0]
-	args := s.putStrings(argv...)
+func (s *syscallScript) execute(spec *Spec, env []string) {
+	name := spec.Argv[0]
+	isDirect := spec.Direct
+	args := s.putStrings(spec.Argv...)
 	vars := s.putStrings(env...)
 	explainAs := func(cause error) {
-		s.nextStepError = func(unix.Errno) error { return &startError{program: name, cause: cause} }
+		s.nextStepError = func(unix.Errno) error { return &startError{program: name, cause: cause, isDirect: isDirect} }
 	}
-	withErrno := func(errno unix.Errno) error { return &startError{program: name, cause: errno} }
+	withErrno := func(errno unix.Errno) error { return &startError{program: name, cause: errno, isDirect: isDirect} }
 	s.nextStepError = withErrno
 
 	if strings.Contains(name, "/") {
@@ -226,9 +225,17 @@ type startError struct {
 	program     string
 	interpreter string // the script's interpreter, if there is one; "": the program itself is meant
 	cause       error
+	isDirect    bool
 }
 
 func (e *startError) Error() string {
+	if shellExitCode(e) == 127 && e.isDirect && e.interpreter != "" {
+		return fmt.Sprintf("%s needs the interpreter %q, which this machine lacks", e.program, e.interpreter)
+	}
+	if shellExitCode(e) == 127 && e.isDirect {
+		return fmt.Sprintf("there is no program %s on this machine: give its path, or pass yours with --env PATH",
+			e.program)
+	}
 	if shellExitCode(e) == 127 && e.interpreter != "" {
 		return fmt.Sprintf("%s needs the interpreter %q, and there is none that tasks can see: "+
 			"correct its first line, or install the interpreter below /usr", e.program, e.interpreter)

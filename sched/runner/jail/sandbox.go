@@ -71,8 +71,13 @@ type Spec struct {
 	Further map[string]string
 
 	// Bare is the program's own directory, if it runs without namespaces; only on Linux. It then sees the machine's
-	// paths, so the caller stores Program, and makes Home, WorkDir and TempDir. As must be nil.
+	// paths, so the caller stores Program, and makes Home, WorkDir and TempDir. As must be nil without Direct.
 	Bare string
+
+	// Direct, with Bare, runs the program as an ordinary process of its user. Env must name its account.
+	Direct bool
+
+	GroupName string // of its control group, from NewGroupName; "": a new one
 
 	// OnLinger is called if the program has ended, but its process group is not empty. The sandbox then lasts until
 	// the group is empty, or until Kill. If OnLinger is nil, and on Windows, all processes end with the program.

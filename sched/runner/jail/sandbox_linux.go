@@ -42,6 +42,7 @@ type Sandbox struct {
 	socket       *os.File    // to process 1
 	group        *controlGroup
 	noNamespaces bool // see bare_linux.go
+	isDirect     bool // see direct_linux.go
 	affinity     cpuAffinity
 	scratch      scratchDirs
 
@@ -95,11 +96,11 @@ func isTransient(err error) bool {
 }
 
 func startOnce(hierarchy cgroupHierarchy, binary string, spec Spec, pipes Pipes) (*Sandbox, error) {
-	group, err := hierarchy.newGroup(spec.Memory, spec.Processes+helperThreads)
+	group, err := hierarchy.newGroup(cmp.Or(spec.GroupName, NewGroupName()), spec.Memory, spec.Processes+helperThreads)
 	if err != nil {
 		return nil, err
 	}
-	b := &Sandbox{group: group, noNamespaces: spec.Bare != "", done: make(chan struct{})}
+	b := &Sandbox{group: group, noNamespaces: spec.Bare != "", isDirect: spec.Direct, done: make(chan struct{})}
 	b.scratch.onAbort = spec.OnAbort
 	if spec.CPUs > 0 {
 		spec.affinity = b.affinity.choose(spec.CPUs)
@@ -141,7 +142,7 @@ func (b *Sandbox) start(binary string, spec Spec, pipes Pipes) error {
 	if err == nil && !b.noNamespaces {
 		err = mapUser(b.pid1.Pid, spec.user())
 	}
-	if err == nil && !hello.inCgroup2 {
+	if err == nil && !hello.inCgroup2 && !b.isDirect {
 		err = b.group.addProcess(b.pid1.Pid)
 	}
 	var stepErrors []func(unix.Errno) error
@@ -177,8 +178,13 @@ func closeAll(fds []int) {
 
 // spawn gets process 1 from the spawner, in new namespaces and, if possible, already in its control groups.
 func (b *Sandbox) spawn(binary string, network bool) (hello spawnResultMessage, err error) {
+	group := b.group
+	if b.isDirect {
+		group = &controlGroup{}
+	}
+
 	req := spawnRequest{
-		hasCgroup2: b.group.unifiedDir != "",
+		hasCgroup2: group.unifiedDir != "",
 		namespaces: unix.CLONE_NEWUSER | unix.CLONE_NEWNS | unix.CLONE_NEWPID |
 			unix.CLONE_NEWIPC | unix.CLONE_NEWUTS | unix.CLONE_NEWCGROUP,
 	}
@@ -195,7 +201,7 @@ func (b *Sandbox) spawn(binary string, network bool) (hello spawnResultMessage, 
 	}
 	b.socket = os.NewFile(uintptr(pair[0]), "sandbox")
 
-	groups, err := b.group.openJoinFDs()
+	groups, err := group.openJoinFDs()
 	fds := append([]int{pair[1]}, groups...)
 	if err == nil {
 		err = unix.SetsockoptInt(pair[0], unix.SOL_SOCKET, unix.SO_PASSCRED, 1) // tells the number of the process
@@ -267,7 +273,13 @@ func (b *Sandbox) sendScript(
 		connector.childFD = pass(pair[1])
 	}
 
-	script := spec.buildScript(childMounts, b.group.views(), connector, landlockABI())
+	var script *syscallScript
+	if b.noNamespaces {
+		script = spec.bareScript(b.group, landlockABI())
+	} else {
+		script = spec.buildScript(childMounts, b.group.views(), connector, landlockABI())
+	}
+
 	parts := script.encode()
 	control := unix.UnixRights(fds...)
 	for len(parts) > 0 {
@@ -369,6 +381,9 @@ func (b *Sandbox) wait(spec *Spec, stepErrors []func(unix.Errno) error) {
 	if errors.Is(err, unix.ECHILD) { // older gVisors ignore CLONE_PARENT, and make it the spawner's child
 		_, _ = io.Copy(io.Discard, b.socket) // an error is an end, too
 	}
+	for b.isDirect && killMembers(b.group.dirs()) { // the program may have killed its first process
+		time.Sleep(emptyPollInterval)
+	}
 	if names := b.killedNames.Load(); names != nil {
 		b.exitInfo.Killed = *names
 	}
@@ -415,6 +430,9 @@ func (b *Sandbox) Kill() {
 
 	if b.noNamespaces {
 		b.killBare()
+		if b.isDirect { // the program may keep its first process stopped
+			killMembers(b.group.dirs())
+		}
 		return
 	}
 	if b.group.unifiedDir != "" {
@@ -441,7 +459,7 @@ func (b *Sandbox) sendSignal(number byte) error {
 // Freeze returns when all processes are frozen. Their CPUs are then free for other sandboxes.
 func (b *Sandbox) Freeze() error {
 	defer b.affinity.release()
-	if b.group.unifiedDir != "" && !b.noNamespaces { // no signal would thaw its first process
+	if b.freezesGroup() {
 		return b.group.freeze()
 	}
 	err := b.signalAll(unix.SIGSTOP)
@@ -452,13 +470,18 @@ func (b *Sandbox) Freeze() error {
 	return err
 }
 
+// freezesGroup is false if the first process of a bare sandbox is in the group, because no signal would thaw it.
+func (b *Sandbox) freezesGroup() bool {
+	return b.group.unifiedDir != "" && (!b.noNamespaces || b.isDirect)
+}
+
 // Thaw lets them continue, on other CPUs if theirs are taken.
 func (b *Sandbox) Thaw() error {
 	if from, to := b.affinity.resume(); !slices.Equal(from, to) {
 		moveThreads(processTree(b.pid1.Pid), from, to)
 	}
 
-	if b.group.unifiedDir != "" && !b.noNamespaces {
+	if b.freezesGroup() {
 		return b.group.thaw()
 	}
 	return b.signalAll(unix.SIGCONT)

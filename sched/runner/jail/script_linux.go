@@ -46,6 +46,7 @@ type syscallScriptHeader struct {
 	measureStep    uint32            // first of the steps that set freeBlocks
 	freeBlocks     syscallResultSlot // see measureFreeBlocks
 	childListFD    syscallResultSlot // descriptor that lists the children; only a bare sandbox must have one
+	groupKillFD    syscallResultSlot // of a bare sandbox: descriptor of cgroup.kill, or -1
 }
 
 // syscallDataOffset is an offset in the data of a script. A cell is the offset of an int32 there, such as a descriptor.

@@ -55,10 +55,8 @@ var neededCapabilities = []int{
 // becomeUser makes process 1 a process of the user.
 func (s *syscallScript) becomeUser(user Identity) {
 	s.describe("become the task's user")
-	if uid, gid := int(user.UID), int(user.GID); canSetGroups() {
-		s.call(unix.SYS_SETGROUPS, len(user.Groups), s.putBytes(bytesOf(user.Groups...)))
-		s.call(unix.SYS_SETRESGID, gid, gid, gid)
-		s.call(unix.SYS_SETRESUID, uid, uid, uid)
+	if canSetGroups() {
+		s.setUser(user)
 	}
 
 	if user.UID != 0 {
@@ -75,6 +73,13 @@ func (s *syscallScript) becomeUser(user Identity) {
 	// A change of the user clears these two. If the runner has died before, process 1 sees the end of its socket.
 	s.call(unix.SYS_PRCTL, unix.PR_SET_DUMPABLE, 0)
 	s.call(unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, int(unix.SIGKILL))
+}
+
+func (s *syscallScript) setUser(user Identity) {
+	uid, gid := int(user.UID), int(user.GID)
+	s.call(unix.SYS_SETGROUPS, len(user.Groups), s.putBytes(bytesOf(user.Groups...)))
+	s.call(unix.SYS_SETRESGID, gid, gid, gid)
+	s.call(unix.SYS_SETRESUID, uid, uid, uid)
 }
 
 func (s *syscallScript) setCapabilities(set uint32) {

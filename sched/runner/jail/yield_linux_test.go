@@ -21,7 +21,7 @@ func TestOOMKillByOuterLimitIsDistinguished(t *testing.T) {
 
 	for _, ownLimit := range []int64{16 << 20, 256 << 20} {
 		const machineLimit = 48 << 20
-		machine, err := hierarchy.newGroup(machineLimit, 10)
+		machine, err := hierarchy.newGroup(NewGroupName(), machineLimit, 10)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -33,7 +33,7 @@ func TestOOMKillByOuterLimitIsDistinguished(t *testing.T) {
 		}
 
 		inner := cgroupHierarchy{machine.unifiedDir, hierarchy.hasControllers, machine.memoryDir, machine.pidsDir}
-		task, err := inner.newGroup(ownLimit, 10)
+		task, err := inner.newGroup(NewGroupName(), ownLimit, 10)
 		if err != nil {
 			t.Fatal(err)
 		}
