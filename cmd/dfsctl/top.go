@@ -180,6 +180,7 @@ func printTop(w io.Writer, doc topReport) {
 			fullPercent, strings.Repeat("|", min(fullPercent, 100)/10), tasks, busyCPUs, memory)
 	}
 
+	printTopCards(w, doc.Work.Peers)
 	printTopTasks(w, doc.Tasks)
 	if doc.NoMounts != "" {
 		fmt.Fprintf(w, "\nbusiest users and programs: unknown (%s)\n", doc.NoMounts)

@@ -51,6 +51,8 @@ type WorkingPeer struct {
 	Running []string `json:"running"`
 	Busy    float64  `json:"busy_cpus"` // with other work than tasks
 	Memory  uint64   `json:"memory_free_bytes"`
+
+	GPUs []WorkingCard `json:"gpus,omitempty"`
 }
 
 // schedulingPolicyHandler serves the order of tasks, and the cache of their results.
@@ -127,6 +129,7 @@ func (s *schedulingPolicyHandler) runQueue(ctx context.Context, _ struct{}) (Run
 			Running: []string{},
 			Busy:    float64(report.OtherLoad) / 1000,
 			Memory:  report.Memory,
+			GPUs:    workingCards(report, r.Attempts),
 		}
 		for _, a := range r.Attempts {
 			if a.Peer == report.Peer {

@@ -127,6 +127,10 @@ type TaskInfo struct {
 	CPUs        uint64 `json:"cpus,omitempty"`               // if the submitter has given them
 	MemoryLimit int64  `json:"memory_limit_bytes,omitempty"` // likewise
 
+	GPUs       uint64 `json:"gpus,omitempty"`        // as in TaskAsk
+	GPUType    string `json:"gpu_type,omitempty"`    // likewise
+	GPUIndexes []int  `json:"gpu_indexes,omitempty"` // its cards on Peer, unless it is pending
+
 	TimeLimit float64 `json:"time_limit_seconds,omitempty"` // 0: none, or the default of the JSON protocol
 	Login     string  `json:"owner_name,omitempty"`         // of a member of a task group, whose Owner is a number
 	Fed       bool    `json:"fed,omitempty"`                // as in TaskAsk
@@ -203,6 +207,8 @@ func describeTask(t plane.Task) TaskInfo {
 		ErrorLog:     errorLog,
 		CPUs:         t.CPUs,
 		MemoryLimit:  t.Memory,
+		GPUs:         t.GPUs,
+		GPUType:      t.GPUType,
 		Label:        t.Label,
 		Notes:        t.Notes,
 		Login:        t.Login,
@@ -211,6 +217,9 @@ func describeTask(t plane.Task) TaskInfo {
 
 	if limit := time.Duration(t.Timeout); limit < Unlimited {
 		doc.TimeLimit = limit.Seconds()
+	}
+	if t.State != plane.TaskPending {
+		doc.GPUIndexes = t.Cards.Indexes()
 	}
 	if t.ResultFrom != 0 {
 		doc.Of = taskID(t.ResultFrom)

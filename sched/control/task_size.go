@@ -29,13 +29,17 @@ func (s *Service) registerLimits(mux *http.ServeMux) {
 func roomReasons(task plane.Ready, work plane.Reply) (reasons []string) {
 	planned := assign.Candidates(work)
 	if assign.FitsNoPeer(task, planned) {
-		return []string{"it fits no peer that answers, even an idle one, so none reserves capacity for it: " +
-			"submit it with less --cpus or --memory"}
+		advice := "submit it with less --cpus or --memory"
+		if task.GPUs > 0 {
+			advice += ", or with other --gpus"
+		}
+		return []string{"it fits no peer that answers, even an idle one, so none reserves capacity for it: " + advice}
 	}
 
 	unplanned := slices.Clone(planned)
 	assign.Plan(work.Work, planned, work.Bank.Free(), work.Tasks...)
 	for i, p := range planned {
+		cardsReason := keptCardsReason(task.ID, p.Peer, p.KeepsCardsFor(task))
 		switch keptFor := p.KeepsRoomFor(); {
 		case keptFor == task.ID:
 			reasons = append(reasons,
@@ -43,6 +47,8 @@ func roomReasons(task plane.Ready, work plane.Reply) (reasons []string) {
 		case p.KeepsOut(task) && unplanned[i].FitsWhenEmpty(task):
 			reasons = append(reasons, fmt.Sprintf("it waits behind the large task %d, for which %s reserves capacity",
 				keptFor, p.Peer))
+		case cardsReason != "" && unplanned[i].FitsWhenEmpty(task):
+			reasons = append(reasons, cardsReason)
 		}
 	}
 	return reasons
@@ -71,7 +77,8 @@ func (s *taskSubmitter) newUnfitTasks(ctx context.Context) *unfitTasks {
 // mayFitUnheard reports whether a member whose load is unknown has all that a task needs, apart from its size.
 func (u *unfitTasks) mayFitUnheard(task plane.Ready) bool {
 	return slices.ContainsFunc(u.unheard(), func(member plane.Report) bool {
-		return (task.OnlyPeer == "" || task.OnlyPeer == member.Peer) && member.Lacks(task) == ""
+		hasCards := uint64(plane.CardsOfType(member.Record.Cards, task.GPUType).Len()) >= task.GPUs
+		return (task.OnlyPeer == "" || task.OnlyPeer == member.Peer) && hasCards && member.Lacks(task) == ""
 	})
 }
 

@@ -40,6 +40,7 @@ func (p *SidecarBackend) Metrics() []admin.Metric {
 	addByState("dfs_tasks_total", endedHelp, "done", true, schedule.Done)
 	addByState("dfs_tasks_total", endedHelp, "failed", true, schedule.Failed)
 	addByState("dfs_tasks_total", endedHelp, "cancelled", true, schedule.Canceled)
+	out = append(out, p.cardMetrics(v)...)
 
 	queues, _ := v.Queues() // without them the rest still counts
 	for _, q := range queues[:min(len(queues), queueSeriesMax)] {

@@ -139,6 +139,7 @@ function details() {
       null,
       state(task),
       task.peer && ` on ${task.peer}`,
+      task.gpu_indexes && ` with GPU ${task.gpu_indexes.join(', ')}`,
       task.attempt > 1 && `, attempt ${task.attempt}`,
       task.submitted && `, submitted ${clock(task.submitted)} by ${task.owner_name ?? task.owner}`
     ),
@@ -231,6 +232,18 @@ async function startTask(typed) {
 const backlog = q =>
   `${count(q.running, 'task')} running, ${q.pending.toLocaleString()} waiting, ordered by ${q.discipline}.`
 
+// cards lists the GPUs that the peers offer, if there are any.
+function cards(peers = []) {
+  const taskOf = (p, c) => (c.task ? h('a', { href: '#/jobs/' + c.task }, c.task) : p.here ? 'free' : 'unavailable')
+  const row = (p, c) => h('tr', null, [p.peer, `${c.index}`, c.name, taskOf(p, c)].map(cell => h('td', null, cell)))
+  const head = ['Peer', 'GPU', 'Model', 'Task']
+  const all = peers.flatMap(p => (p.gpus ?? []).map(c => row(p, c)))
+  return (
+    all.length > 0 &&
+    h('section', { class: 'card', 'data-key': 'gpus' }, h('h2', null, 'GPUs'), table(head, all))
+  )
+}
+
 const running = t => t.state === 'running'
 
 export default {
@@ -279,6 +292,7 @@ export default {
           : !tasksTrouble && none(tasks, 'Nothing waits or runs.'),
         tasks?.more && partial(`This list ends after the oldest ${count(now.length, 'task')}.`, ['task', 'list'])
       ),
+      cards(queue?.peers),
       gantt?.lanes?.length > 0 &&
         h(
           'section',
