@@ -22,6 +22,7 @@ type PageMerge struct {
 	Base        uint64
 	Pages       []Range // sorted and disjoint
 	baseChanges uint64
+	isRepeat    bool // the pages have only their changed bytes, so the merge just looks for collisions
 }
 
 // NeedsMerge reports whether a write up to this log index has outdated an uncommitted page. The view with that index
@@ -54,11 +55,17 @@ func (f *File) NextMerge() (m PageMerge, ok bool) {
 
 	oldest := slices.Min(slices.Collect(maps.Values(f.mapped.outdated)))
 	for _, page := range slices.Sorted(maps.Keys(f.mapped.outdated)) {
-		if f.mapped.outdated[page] == oldest && len(m.Pages) < mergePagesMax {
+		if f.mapped.outdated[page] != oldest || len(m.Pages) == mergePagesMax {
+			continue
+		}
+		if len(m.Pages) == 0 {
+			m.isRepeat = f.mapped.merged[page]
+		}
+		if f.mapped.merged[page] == m.isRepeat {
 			m.Pages = append(m.Pages, Range{Off: page, End: page + PageBytes})
 		}
 	}
-	return PageMerge{oldest - 1, mergeRanges(m.Pages), f.mapped.baseChanges}, true
+	return PageMerge{oldest - 1, mergeRanges(m.Pages), f.mapped.baseChanges, m.isRepeat}, true
 }
 
 // MustAwaitWrite reports whether the write that has outdated the pages of m is only prepared. Merge needs its bytes.
@@ -93,7 +100,11 @@ func (f *File) Merge(m PageMerge, old, newest PageBytesAt) (collided bool) {
 	merge := func(c *changeSet, from int64) (changed bool) {
 		var words []byteRun
 		for i, page := range pages {
-			changed = c.dropUnchanged(page, from, old.Size) || changed
+			if m.isRepeat {
+				c.copyInto(page, from)
+			} else {
+				changed = c.dropUnchanged(page, from, old.Size) || changed
+			}
 			words = append(words, c.collidingWords(page, from, old.Ranges[i], newest.Ranges[i], newest.Size)...)
 		}
 		if len(words) > 0 {
@@ -148,6 +159,11 @@ func (f *File) MergeFailed(m PageMerge) {
 		f.MarkOvertaken()
 		clear(f.mapped.outdated)
 	}
+}
+
+// copyInto copies the bytes of c from the offset "from" on into page.
+func (c *changeSet) copyInto(page byteRun, from int64) {
+	c.bytes.forEachIn(max(page.off, from), page.end(), func(r byteRun) { copy(page.data[r.off-page.off:], r.data) })
 }
 
 // dropUnchanged drops those bytes of c from the offset "from" on that equal old, and copies the others into old. It

@@ -21,7 +21,7 @@ const recentWritesMin = 64
 
 // mappedPages is the part of a File that knows which pages need a merge. A page is identified by its offset.
 type mappedPages struct {
-	// Each uncommitted page from a map is in one of these three.
+	// Each uncommitted page from a map is in one of these three. A merged page is also outdated while it may collide.
 	whole    map[int64]bool   // no other mount has written to it
 	outdated map[int64]uint64 // it needs a merge; the value is the log index of the first write that it lacks
 	merged   map[int64]bool   // only its changed bytes are left
@@ -95,10 +95,12 @@ func (f *File) WriteMapped(ev EventContext, off int64, p []byte) bool {
 
 // addMappedPage records a page that has just entered the buffer.
 func (f *File) addMappedPage(page int64) {
-	delete(f.mapped.merged, page)
 	if f.mapped.outdated[page] == 0 {
 		f.mapped.whole[page] = true
+	} else if f.mapped.merged[page] {
+		f.mapped.baseChanges++ // a merge in progress would drop nothing from this page
 	}
+	delete(f.mapped.merged, page)
 
 	for _, w := range f.mapped.unseen {
 		switch {
@@ -146,7 +148,6 @@ func (m *mappedPages) withoutMergeable(ranges []Range) []Range {
 // outdate notes that the write with this log index has changed an uncommitted page.
 func (m *mappedPages) outdate(page int64, index uint64) {
 	delete(m.whole, page)
-	delete(m.merged, page)
 	if index < m.outdated[page] {
 		m.baseChanges++
 	}
