@@ -60,10 +60,22 @@ func newAttemptDir(spec *jail.Spec) (dir attemptDir, remove func(), err error) {
 // newAttemptDirName returns a name that nobody can guess. It is short, because the path of a socket has 107 bytes.
 func newAttemptDirName() string { return attemptDirPrefix + strings.ToLower(rand.Text()[:12]) }
 
-// create makes d with its contents, and changes spec to use it.
+// create makes d, and changes spec to use it. It leaves out unused directories, because each costs time on a disk.
 func (d attemptDir) create(spec *jail.Spec) (err error) {
 	spec.Bare = string(d)
-	for _, dir := range append([]string{spec.Bare, d.programPath("")}, d.writableDirs()...) {
+	dirs := []string{spec.Bare, spec.TempDir()}
+	if !spec.Direct {
+		dirs = append(dirs, spec.Home())
+	}
+	if spec.Program != nil {
+		dirs = append(dirs, d.programPath(""))
+	}
+	if spec.Dir == jail.WorkDir {
+		spec.Dir = bytetext.Text(spec.WorkDir())
+		dirs = append(dirs, spec.WorkDir())
+	}
+
+	for _, dir := range dirs {
 		if err == nil {
 			err = os.Mkdir(dir, 0o700)
 		}
@@ -73,10 +85,6 @@ func (d attemptDir) create(spec *jail.Spec) (err error) {
 	}
 	if err != nil {
 		return fmt.Errorf("prepare the task's directory: %w", err)
-	}
-
-	if spec.Dir == jail.WorkDir {
-		spec.Dir = bytetext.Text(spec.WorkDir())
 	}
 	return nil
 }

@@ -49,6 +49,9 @@ func (p *Process) addSlurmCommands(spec *jail.Spec, binary string) error {
 	if spec.Bare == "" {
 		return nil
 	}
+	if err := os.MkdirAll(spec.Home(), 0o700); err != nil { // a direct attempt has it only for these commands
+		return err
+	}
 	for name, text := range spec.Scripts {
 		if err := os.MkdirAll(path.Dir(name), 0o700); err != nil {
 			return err

@@ -86,18 +86,24 @@ func RemoveGroups(dirs []string, timeout time.Duration) bool {
 		return !strings.HasPrefix(filepath.Base(dir), groupPrefix)
 	})
 
-	deadline := time.Now().Add(timeout)
-	for killMembers(dirs) {
-		if time.Now().After(deadline) {
-			return false
-		}
-		time.Sleep(emptyPollInterval)
+	if !emptyGroups(dirs, timeout) {
+		return false
 	}
 	removeGroupDirs(dirs)
 	return true
 }
 
-const emptyPollInterval = 5 * time.Millisecond
+// emptyGroups kills the processes of control groups until none is left. It returns false after timeout.
+func emptyGroups(dirs []string, timeout time.Duration) bool {
+	start := time.Now()
+	for pause := 50 * time.Microsecond; killMembers(dirs); pause = min(2*pause, time.Second/10) {
+		if time.Since(start) > timeout {
+			return false
+		}
+		time.Sleep(pause)
+	}
+	return true
+}
 
 // killMembers sends KILL to the processes of control groups, also to frozen ones. It reports whether there may be any.
 func killMembers(dirs []string) (found bool) {

@@ -62,6 +62,9 @@ func (d *scratchDirs) close() {
 
 // lostFiles returns ExitInfo.LostInHome and ExitInfo.LostInDir.
 func (d *scratchDirs) lostFiles() (inHome, inDir []string) {
+	if d.home == nil && d.work == nil {
+		return nil, nil
+	}
 	_ = WithFileRights(d.user, func() { // it fails only if the program could not start either
 		inHome = appendVisibleFiles(nil, d.home, "", goModuleCache)
 		inDir = appendVisibleFiles(nil, d.work, "", "")

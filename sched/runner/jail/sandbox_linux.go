@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -381,8 +382,8 @@ func (b *Sandbox) wait(spec *Spec, stepErrors []func(unix.Errno) error) {
 	if errors.Is(err, unix.ECHILD) { // older gVisors ignore CLONE_PARENT, and make it the spawner's child
 		_, _ = io.Copy(io.Discard, b.socket) // an error is an end, too
 	}
-	for b.isDirect && killMembers(b.group.dirs()) { // the program may have killed its first process
-		time.Sleep(emptyPollInterval)
+	if b.isDirect { // the program may have killed its first process
+		emptyGroups(b.group.dirs(), math.MaxInt64)
 	}
 	if names := b.killedNames.Load(); names != nil {
 		b.exitInfo.Killed = *names
