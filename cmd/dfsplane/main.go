@@ -82,6 +82,11 @@ kv|queue|sem|bank|mem|deadlock. It also runs the tasks that the cluster assigns 
 	c.Flags().StringVar(&paths.TaskPaths, "task-paths", "", "as for dfsd up")
 	c.Flags().StringVar(&paths.Mount, "mount", "", "the peer's mount point, which --task-paths must not overlap")
 	c.Flags().StringVar(&paths.UnlockFile, "unlock-file", "", "the peer's key file, which --task-paths must not cover")
+	var noSandbox peerconf.NoSandboxSettings
+	c.Flags().BoolVar(&noSandbox.Optional, "task-sandbox-optional", false, "task-sandbox optional of dfsd up")
+	c.Flags().StringVar(&noSandbox.Trust, "task-trust", "", "as for dfsd up")
+	c.Flags().StringVar(&noSandbox.Scratch, "task-scratch", "", "as for dfsd up")
+	c.Flags().StringVar(&noSandbox.GPUs, "task-gpus", "", "as for dfsd up")
 	supervised := c.Flags().Bool("supervised", false, "exit when standard input closes")
 	locked := c.Flags().Bool("locked", false, "read the key of the peer's locked identity from standard input")
 
@@ -102,6 +107,7 @@ kv|queue|sem|bank|mem|deadlock. It also runs the tasks that the cluster assigns 
 			taskGroup:         *taskGroup,
 			taskNetwork:       *taskNetwork,
 			paths:             paths,
+			noSandbox:         noSandbox,
 		}
 		settings.ids, err = people.ParseIDs(*users, *groups)
 		if err != nil {
@@ -163,6 +169,7 @@ type sidecarSettings struct {
 	taskNetwork                      bool
 	taskLimits                       peerconf.TaskLimits
 	paths                            peerconf.Config // for AllowedTaskPaths
+	noSandbox                        peerconf.NoSandboxSettings
 	ids                              people.IDs
 	lockKey                          keylock.Key // of the peer's identity; zero if it is not locked
 }
@@ -193,6 +200,7 @@ func run(ctx context.Context, settings sidecarSettings) error {
 	taskRunner, err := runner.New(runner.Options{
 		Weaker:  settings.weakerSandbox,
 		Log:     logger,
+		Scratch: settings.noSandbox.Scratch,
 		Records: filepath.Join(data, attemptsName),
 		Further: extraTaskPaths(settings.paths, logger),
 	})
@@ -227,10 +235,7 @@ func run(ctx context.Context, settings sidecarSettings) error {
 	defer goroutines.Wait()
 	defer stop()
 
-	var registry *trust.Client
-	if !wholeSandbox {
-		registry = trust.Find(ctx, data)
-	}
+	registry := trust.Find(ctx, data)
 	if registry != nil {
 		launcher.Trusting = true
 		goroutines.Go(func() {
@@ -256,6 +261,7 @@ func run(ctx context.Context, settings sidecarSettings) error {
 		AddedAge:      addedAge,
 		WholeSandbox:  wholeSandbox,
 		MemberNetwork: settings.taskNetwork,
+		Admission:     settings.admission(taskRunner, registry != nil),
 		Limits:        worker.Limits(settings.taskLimits),
 	})
 

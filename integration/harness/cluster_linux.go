@@ -62,6 +62,8 @@ type Options struct {
 	Delay map[int]time.Duration // with Net: of the cables of single peers, in each direction
 
 	NoTrash bool // for tests whose subject is that removed files free their space
+
+	Accounts *Accounts // nil: the peers have the accounts and mounts of this machine
 }
 
 // Cluster is a cluster of real peers, numbered from 1.
@@ -170,6 +172,9 @@ func (c *Cluster) startPeer(token, dir string) *Peer {
 		ProgramsDir: dir,
 	}
 	p.Admin = admin.NewClient(p.Data)
+	if c.opts.Accounts != nil {
+		p.Mount = filepath.Join(c.dir, "mnt", "dfs")
+	}
 
 	if c.net != nil {
 		p.listenAddr = c.net.addHost(c.opts.DialBarriers[n])
@@ -214,6 +219,9 @@ func (p *Peer) start(token string, args ...string) {
 	defer log.Close()
 
 	cmd := exec.Command(p.program("dfsd"), args...)
+	if p.cluster.opts.Accounts != nil {
+		cmd = p.withAccounts(cmd)
+	}
 	cmd.Env = append(os.Environ(), p.cluster.opts.Env...)
 	if p.cluster.opts.NoTrash {
 		cmd.Env = append(cmd.Env, "DFS_TRASH=off")

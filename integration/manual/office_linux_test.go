@@ -129,3 +129,37 @@ func TestOfficePageTasksWorkAsPrinted(t *testing.T) {
 	server.run("dfsctl task list | head -1", "1 task waits or runs")
 	terminalOn(desk).run("cd /dfs; ! sudo -u ann dfsctl run -- true", "...quota...", "...")
 }
+
+func TestOfficeServersAdmitJobsFromWorkstations(t *testing.T) {
+	testenv.NeedAll(t, "follows a page of the manual")
+	testenv.Need(t, testenv.Mounts, testenv.OtherUsers)
+	programs := t.TempDir()
+	harness.Shell(t, programs, `cp "$0"/dfsctl . && chmod 755 . ..`, harness.Program(""))
+	accounts := &harness.Accounts{Passwd: "ann:x:3000:3000::/:/bin/sh", Group: "lab:x:4000:ann"}
+	c := harness.Start(t, 1, harness.Options{Accounts: accounts})
+	server, desk := c.Peer(1), c.AddWithFlags("--no-store", "--task-group", "lab")
+
+	run := func(p *harness.Peer, line string, want ...string) {
+		t.Helper()
+		line = strings.NewReplacer("/dfs", p.Mount,
+			"sudo -u ann ", "env -u DFS_DATA setpriv --reuid 3000 --regid 3000 --init-groups ~/").Replace(line)
+		term := terminal{t: t, home: programs, replacer: strings.NewReplacer(),
+			env: []string{"DFS_DATA=" + p.Data, "LINE=" + line}}
+		term.run(strings.Join(p.EnterArgs(), " ")+` bash -ec "$LINE"`, want...)
+	}
+	const awaitPlane = "cd /dfs; until sudo -u ann dfsctl task list; do sleep 0.1; done >/dev/null 2>&1"
+	run(server, "install -d -m 700 -o ann /dfs/ann; dfsctl peer role "+desk.Name()+" user >/dev/null")
+	run(desk, awaitPlane)
+
+	peers := map[string]*harness.Peer{"server1": server, "desk1": desk}
+	for line := range strings.Lines(findOnPage(t, loadPage(t, officePage),
+		"(?s)### Jobs outside the sandbox\n.*?```text\n(.*?)```")) {
+		name, command, _ := strings.Cut(line, "$ ")
+		run(peers[name], command)
+	}
+	run(server, "cat /dfs/ann/account", "ann")
+
+	run(server, `printf '#!/bin/sh\n#SBATCH -o job.out\necho $USER $DFS_PEER\n' >/dfs/ann/job.sh`)
+	run(desk, "cd /dfs/ann; sudo -u ann dfsctl run job.sh 2>&1 | grep -c 'runs outside the sandbox'", "1")
+	run(server, "cat /dfs/ann/job.out", "ann "+server.Name())
+}

@@ -116,7 +116,7 @@ func (c *CandidatePeer) Refusals(t plane.Ready) iter.Seq[string] {
 		}
 
 		if c.Runtimes&plane.OnlyConfidential != 0 && !t.IsConfidential() {
-			yield("it takes no tasks: dfsd config unset task-cpus, on that peer")
+			yield(TakesNoTasks)
 			return
 		}
 
@@ -136,6 +136,9 @@ func (c *CandidatePeer) Refusals(t plane.Ready) iter.Seq[string] {
 		}
 	}
 }
+
+// TakesNoTasks is the refusal of a peer with the setting task-cpus 0.
+const TakesNoTasks = "it takes no tasks: dfsd config unset task-cpus, on that peer"
 
 // NotMounted is the refusal of a peer without a mount.
 const NotMounted = "it has not mounted the drive, on which the task works"

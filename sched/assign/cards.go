@@ -37,6 +37,11 @@ func (c *CandidatePeer) hasCardsFor(t *plane.Ready) bool {
 	return t.GPUs == 0 || uint64(c.freeCards(t).Len()) >= t.GPUs
 }
 
+// LacksCards says why a member has too few cards for t, by its record, or returns "".
+func LacksCards(member plane.Report, t plane.Ready) string {
+	return (&CandidatePeer{Report: member}).lacksCards(&t)
+}
+
 // lacksCards says why c has too few cards for t even without other tasks, or returns "".
 func (c *CandidatePeer) lacksCards(t *plane.Ready) string {
 	if t.GPUs == 0 || uint64(c.matchingCards(t).Len()) >= t.GPUs {

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"sync/atomic"
 
+	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/localrpc"
 )
@@ -65,9 +66,18 @@ func (c *Client) Ask(ctx context.Context, verb string, request, answer any) erro
 	if !isEncoded || len(body) == 0 {
 		return c.rpc.PostJSON(ctx, verb, request, answer)
 	}
+	return c.askEncoded(ctx, verb, "/v1/"+verb, body, answer)
+}
 
-	// The sidecar checks a relayed request. json.Marshal would do so too, which is slow for a task's standard input.
-	text, _, err := c.rpc.Call(ctx, verb, http.MethodPost, "/v1/"+verb, body)
+// Relay is like Ask, for the encoded request of a peer that the daemon has authenticated.
+func (c *Client) Relay(ctx context.Context, sender cluster.PeerID, verb string, body []byte, answer any) error {
+	return c.askEncoded(ctx, verb, "/v1/"+verb+"?"+senderParameter+"="+sender.String(), body, answer)
+}
+
+// askEncoded leaves it to the sidecar to check body. json.Marshal would do so too, which is slow for a task's standard
+// input.
+func (c *Client) askEncoded(ctx context.Context, verb, url string, body []byte, answer any) error {
+	text, _, err := c.rpc.Call(ctx, verb, http.MethodPost, url, body)
 	if err != nil || answer == nil {
 		return err
 	}

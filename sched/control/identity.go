@@ -32,6 +32,9 @@ func Caller(ctx context.Context, conn net.Conn) context.Context {
 
 const nobody = 65534
 
+// OwnerUID returns the UID of a file's owner, or that of nobody if it is unknown.
+func OwnerUID(path string) uint32 { return ownerOf(path).UID }
+
 // protocolIdentity returns the user for tasks that are submitted through the JSON protocol. That is the owner of the
 // data directory. If the owner is root, it is the user "nobody".
 func protocolIdentity(dataDir string) *plane.Identity {

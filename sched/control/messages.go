@@ -12,7 +12,7 @@ import (
 type jsonRequestHandlerFunc func(context.Context, *jsonRequestFieldReader) (map[string]any, error)
 
 // protocolUser is the user whose quota counts everything that clients of the JSON protocol submit and set.
-const protocolUser = "protocol"
+const protocolUser = plane.ProtocolOwner
 
 // IsFromProtocol reports whether a client of the JSON protocol has submitted t, or an ancestor of t.
 func IsFromProtocol(t *plane.Task) bool { return t.Owner == protocolUser }

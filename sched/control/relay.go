@@ -3,8 +3,10 @@ package control
 import (
 	"context"
 	"encoding/json"
+	"net/http"
 	"time"
 
+	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"
@@ -49,13 +51,30 @@ func (f jsonOutputFetcher) FetchOutput(ctx context.Context, peer string, ask []b
 	return f.log.Relay(ctx, peer, link.OutputVerb, ask)
 }
 
-// checkNotConfidential is called before another peer may read a task's output or send it input. It returns an error if
-// the task is confidential, which means that its data must stay on the peer that submitted it. An unknown task is an
+// findUnlessConfidential is called before another peer may read a task's output or send it input. It returns an error
+// if the task is confidential, which means that its data must stay on the peer that submitted it. An unknown task is an
 // error too.
-func checkNotConfidential(ctx context.Context, log stateClient, op string, task uint64) error {
+func findUnlessConfidential(ctx context.Context, log stateClient, op string, task uint64) (plane.Task, error) {
 	r, _, err := log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: task}, false)
 	if err == nil && firstTask(r.Tasks).Private != "" {
 		err = fault.New(op, fault.Refused, "task %d is confidential", task)
 	}
-	return err
+	return firstTask(r.Tasks), err
+}
+
+// senderParameter is the part of a relayed request's URL in which this peer's daemon names the sending peer.
+const senderParameter = "sender"
+
+type senderKey struct{}
+
+// withSender returns the context of r for senderOf.
+func withSender(r *http.Request) context.Context {
+	sender, _ := cluster.ParsePeerID(r.URL.Query().Get(senderParameter))
+	return context.WithValue(r.Context(), senderKey{}, sender)
+}
+
+// senderOf returns the peer that has sent a relayed request, or zero.
+func senderOf(ctx context.Context) cluster.PeerID {
+	sender, _ := ctx.Value(senderKey{}).(cluster.PeerID)
+	return sender
 }

@@ -95,12 +95,14 @@ func (s *Service) Work(w *worker.Worker) {
 	s.submitter.idMapping = w.IDs()
 	s.submitter.checkReadable = w.Readable
 	s.submitter.abilities = w.Abilities
+	s.submitter.worker = w
 	s.submitter.runtimes.ensureReported = w.EnsureReported
 	s.worker = w
 	s.trust = w.Trust()
 	s.feeder.trust = w.Trust()
 	s.outputs.taskIO = w
 	s.feeder.taskIO = w
+	s.feeder.worker = w
 	s.signals.taskIO = w
 }
 

@@ -56,6 +56,9 @@ type TaskAsk struct {
 	Slurm    bool    `json:"slurm,omitempty"` // it gets Slurm's variables, and srun
 
 	MustFit bool `json:"must_fit,omitempty"` // refuse it, instead of letting it wait, if no member has so many CPUs
+
+	NoSandbox bool `json:"no_sandbox,omitempty"` // run it as an ordinary process, on a machine that admits it
+	MayWait   bool `json:"may_wait,omitempty"`   // with NoSandbox: let it wait if no machine admits it yet
 }
 
 // Unlimited is the value of TaskAsk.Timeout or TaskAsk.CPU that means no limit. The value 0 selects the default limit.
@@ -110,6 +113,7 @@ type TaskInfo struct {
 	Attempt      uint64          `json:"attempt"`
 	Priority     int64           `json:"priority"`
 	Confidential bool            `json:"confidential"`
+	NoSandbox    bool            `json:"no_sandbox,omitempty"`
 	Cause        string          `json:"cause,omitempty"` // exited, timed out, killed, ...
 	ExitCode     *int64          `json:"exit_code"`       // null until it has ended
 	Result       json.RawMessage `json:"result"`
@@ -193,6 +197,7 @@ func describeTask(t plane.Task) TaskInfo {
 		Attempt:      t.Attempt,
 		Priority:     t.Priority,
 		Confidential: t.Private != "",
+		NoSandbox:    t.NoSandbox,
 		Cause:        t.Cause,
 		Result:       t.Result,
 		Error:        t.Error,

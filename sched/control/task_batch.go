@@ -139,7 +139,7 @@ func (s *taskSubmitter) submitGroup(ctx context.Context, group []batchSubmitChun
 func (s *taskSubmitter) proposeAll(ctx context.Context, op *plane.SubmitAll) (doc Submitted, err error) {
 	ctx, cancel := withTimeoutOrDefault(ctx, 0)
 	defer cancel()
-	res, err := proposeAndMark(ctx, op.All, func() (plane.Result, error) { return s.log.Propose(ctx, op) })
+	res, err := s.proposeAndMark(ctx, op.All, func() (plane.Result, error) { return s.log.Propose(ctx, op) })
 
 	for i, firstID := range res.Tokens {
 		doc.IDs = appendTaskIDs(doc.IDs, firstID, len(op.All[i].Tasks))

@@ -32,7 +32,7 @@ func similarityHashes(req TaskAsk) []uint64 {
 func cacheKey(req TaskAsk, options plane.RunOptions, inputs []plane.Input) ([]byte, error) {
 	runtimeVerifies := req.Runtime != "native" && req.Runtime != "wasm"
 	verifiable := req.Function != "" && len(req.Inputs) == 0 && runtimeVerifies
-	hasEffects := req.Confidential || req.Network || req.Fed || req.Array != nil || req.Out != "" ||
+	hasEffects := req.Confidential || req.Network || req.NoSandbox || req.Fed || req.Array != nil || req.Out != "" ||
 		req.Log+req.ErrorLog != "" || req.LogMode != LogMode{} || len(req.After)+len(req.AfterBatch)+len(req.Claims) > 0
 	switch {
 	case req.Cached == nil && (hasEffects || !verifiable), req.Cached != nil && !*req.Cached:

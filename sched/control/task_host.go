@@ -228,6 +228,7 @@ func (h *Host) spawn(ctx context.Context, args hostCallArgs) (any, error) {
 		Owner:        parent.Owner,
 		Parent:       parent.PID,
 		Confidential: parent.Private != "",
+		NoSandbox:    parent.NoSandbox,
 	}
 	// A child inherits time limits that exceed the default.
 	if timeout := time.Duration(parent.Timeout); timeout > time.Minute {

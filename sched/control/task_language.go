@@ -27,6 +27,9 @@ type languageChooser struct {
 
 	abilitiesReply *plane.Reply      // the answer to plane.AskAbilities; nil until it is needed
 	peerNames      map[string]string // names of members, by the spelling in the request
+
+	records []plane.Report // like abilitiesReply, for tasks outside the sandbox; see loadRecords
+	origin  plane.Origin   // of such tasks
 }
 
 func (s *taskSubmitter) newLanguageChooser() *languageChooser {
@@ -59,7 +62,7 @@ func (c *languageChooser) choose(ctx context.Context, req TaskAsk) (taskLanguage
 
 // chooseByType returns the language of a task without a look at its source.
 func (c *languageChooser) chooseByType(ctx context.Context, req TaskAsk) (taskLanguage, error) {
-	if need := neededRuntime(req); c.trustedRuntime(ctx, need) != need {
+	if need := neededRuntime(req); req.NoSandbox || c.trustedRuntime(ctx, req, need) != need {
 		return taskLanguage{runtime: need}, nil
 	}
 	runtime, err := c.runtimes.runtimeToStore(ctx, req)
@@ -75,7 +78,7 @@ func (c *languageChooser) chooseForScript(ctx context.Context, req TaskAsk) (tas
 	switch {
 	case mayUseStarlark && !fromProtocol && strings.EqualFold(path.Ext(req.Name), ".star"):
 		return taskLanguage{runtime: "starlark"}, nil
-	case c.anyMemberRuns(req, c.trustedRuntime(ctx, plane.Python)):
+	case c.anyMemberRuns(req, c.trustedRuntime(ctx, req, plane.Python)):
 		return taskLanguage{runtime: plane.Python}, nil
 	case req.Runtime != plane.Python && !mayUseStarlark:
 		return c.chooseByType(ctx, req)

@@ -87,7 +87,7 @@ func (o *outputHandler) registerRoutes(mux *http.ServeMux) {
 
 // readForPeer is readLocal for the sidecar of another peer.
 func (o *outputHandler) readForPeer(ctx context.Context, req remoteOutputRequest, limit int64) (remoteOutput, error) {
-	if err := checkNotConfidential(ctx, o.log, "task output", req.Task); err != nil {
+	if _, err := findUnlessConfidential(ctx, o.log, "task output", req.Task); err != nil {
 		return remoteOutput{}, err
 	}
 

@@ -58,7 +58,7 @@ func (s *taskSubmitter) retry(ctx context.Context, req TaskRetry) (Retried, erro
 	doc := Retried{Done: Done{Schema: Schema, Name: taskID(task.ID)}, CanRevive: true}
 	switch {
 	case req.Limits != RetryLimits{}:
-		doc.Unfit, err = s.retryWithLimits(ctx, task, req)
+		err = s.retryWithLimits(ctx, &task, req)
 	case req.Now:
 		_, err = s.log.propose(ctx, &plane.Retry{ID: task.ID})
 	default:
@@ -74,11 +74,14 @@ func (s *taskSubmitter) retry(ctx context.Context, req TaskRetry) (Retried, erro
 		return doc, fault.Advise(err, "repeat this when the earlier tasks have succeeded, or run it anyway: "+
 			"dfsctl task retry --now %d%s", task.ID, req.Limits.Flags())
 	}
+	if err == nil && doc.State == "" && (task.NoSandbox || req.Limits != RetryLimits{}) {
+		doc.Unfit = s.unfitAfterRetry(ctx, task)
+	}
 	return doc, adviseTaskInfo(task.ID, err)
 }
 
-// retryWithLimits proposes a RetryWith op, and returns Retried.Unfit.
-func (s *taskSubmitter) retryWithLimits(ctx context.Context, task plane.Task, req TaskRetry) (string, error) {
+// retryWithLimits proposes a RetryWith op, and gives task the new limits.
+func (s *taskSubmitter) retryWithLimits(ctx context.Context, task *plane.Task, req TaskRetry) error {
 	op := &plane.RetryWith{
 		ID:      task.ID,
 		Now:     req.Now,
@@ -87,12 +90,21 @@ func (s *taskSubmitter) retryWithLimits(ctx context.Context, task plane.Task, re
 		CPUs:    req.Limits.CPUs,
 	}
 	if _, err := s.log.propose(ctx, op); err != nil {
-		return "", err
+		return err
+	}
+	op.SetLimits(&task.Spec)
+	return nil
+}
+
+// unfitAfterRetry returns Retried.Unfit.
+func (s *taskSubmitter) unfitAfterRetry(ctx context.Context, task plane.Task) string {
+	unfit := s.newUnfitTasks(ctx)
+	ownOrigin := unfit.origin
+	unfit.origin = func() plane.Origin {
+		return plane.Origin{Submitter: task.Origin.Submitter, Restarter: ownOrigin().Restarter}
 	}
 
-	op.SetLimits(&task.Spec)
-	unfit := s.newUnfitTasks(ctx)
 	asSubmitted := &plane.Submit{Owner: task.Owner, Tasks: []plane.Spec{task.Spec}}
 	unfit.add(asSubmitted, task.Private != "", s.runtimes.reports(ctx))
-	return unfit.note(), nil
+	return unfit.note()
 }

@@ -61,10 +61,15 @@ type unfitTasks struct {
 
 	// unheard returns the logged abilities of the members whose load is unknown. They may be away, and fit later.
 	unheard func() []plane.Report
+	origin  func() plane.Origin // of the tasks outside the sandbox
 }
 
 func (s *taskSubmitter) newUnfitTasks(ctx context.Context) *unfitTasks {
-	return &unfitTasks{unheard: sync.OnceValue(func() []plane.Report {
+	origin := sync.OnceValue(func() plane.Origin {
+		own, _ := s.ownOrigin(ctx) // only a note depends on it
+		return own
+	})
+	return &unfitTasks{origin: origin, unheard: sync.OnceValue(func() []plane.Report {
 		reports := s.runtimes.reports(ctx)
 		abilities, _, _ := s.log.Ask(ctx, plane.Ask{What: plane.AskAbilities}, false) // only a note depends on it
 		return slices.DeleteFunc(abilities.Reports, func(member plane.Report) bool {
@@ -89,6 +94,9 @@ func (u *unfitTasks) add(op *plane.Submit, confidential bool, reports []plane.Re
 		if confidential {
 			task.Spec = publicSpec(spec, op.Owner)
 			task.OnlyPeer = spec.Home
+		}
+		if task.NoSandbox {
+			task.Origin = u.origin()
 		}
 		ready := task.Ready()
 		ready.OnDrive = task.OnDrive()

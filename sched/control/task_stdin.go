@@ -39,16 +39,26 @@ type stdinFeeder struct {
 	topics *topicWatcher
 	taskIO localTaskIO // nil: this peer runs no tasks
 	trust  *trust.Client
+	worker *worker.Worker // nil: this peer runs no tasks
 }
 
 func (f *stdinFeeder) registerRoutes(mux *http.ServeMux) {
 	handleStdin(mux, "task/feed", f.feed)
 	handleStdin(mux, link.SidecarVerb+"feed", func(ctx context.Context, req forwardStdinRequest) (int64, error) {
-		if err := checkNotConfidential(ctx, f.log, "task feed", req.Task); err != nil {
+		if err := f.checkSender(ctx, req.Task); err != nil {
 			return 0, err
 		}
 		return f.feedLocal(ctx, req)
 	})
+}
+
+// checkSender returns an error unless the peer that has relayed a request may send input to the task.
+func (f *stdinFeeder) checkSender(ctx context.Context, id uint64) error {
+	task, err := findUnlessConfidential(ctx, f.log, "task feed", id)
+	if err != nil || !task.NoSandbox || f.worker == nil {
+		return err
+	}
+	return f.worker.CheckInputSender(ctx, senderOf(ctx))
 }
 
 // feedLocal gives a part to a task that runs on this peer.

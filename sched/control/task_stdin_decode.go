@@ -43,7 +43,7 @@ func handleStdin[A any, P stdinRequest[A], D any](
 			P(&req).setData(data)
 		}
 
-		doc, err := fn(r.Context(), req)
+		doc, err := fn(withSender(r), req)
 		localrpc.WriteReply(w, doc, err)
 	})
 }

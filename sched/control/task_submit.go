@@ -26,13 +26,15 @@ type taskSubmitter struct {
 	idMapping     people.IDs
 	checkReadable func(*plane.Identity, string) error // see worker.Readable
 
-	abilities func() uint64 // see worker.Abilities; nil: this peer runs no tasks
+	abilities func() uint64  // see worker.Abilities; nil: this peer runs no tasks
+	worker    *worker.Worker // likewise
 }
 
 func (s *taskSubmitter) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "task/submit", s.submit)
 	handleUpTo(mux, "task/batch", batchRequestMax, s.batch)
 	handle(mux, "task/retry", s.retry)
+	handle(mux, "task/mode", s.mode)
 }
 
 // submit serves "task/submit". It creates one task, or an array: several tasks that differ only in their index.
@@ -90,6 +92,11 @@ func (s *taskSubmitter) buildSubmitOp(
 	if err != nil {
 		return nil, err
 	}
+	if spec.NoSandbox {
+		if err := languages.checkAdmitted(ctx, req, spec); err != nil {
+			return nil, err
+		}
+	}
 	if member != "" {
 		scopeToMember(&spec, member)
 	}
@@ -139,7 +146,7 @@ func (s *taskSubmitter) buildSpec(ctx context.Context, req TaskAsk, languages *l
 
 	spec := plane.Spec{
 		Name:       req.Name,
-		Runtime:    s.trustedRuntime(ctx, req.Runtime),
+		Runtime:    s.trustedRuntime(ctx, req, req.Runtime),
 		Function:   req.Function,
 		Args:       req.Args,
 		Command:    req.Command,
@@ -158,6 +165,7 @@ func (s *taskSubmitter) buildSpec(ctx context.Context, req TaskAsk, languages *l
 		Memory:     req.Memory,
 		Output:     req.Output,
 		Network:    req.Network,
+		NoSandbox:  req.NoSandbox,
 		Once:       req.Once || req.Fed,
 		Fed:        req.Fed,
 		Columns:    uint64(req.Columns),
@@ -215,7 +223,7 @@ func printableName(name string) string {
 func (s *taskSubmitter) propose(ctx context.Context, op *plane.Submit) (doc Submitted, err error) {
 	opCtx, cancel := withTimeoutOrDefault(ctx, 0)
 	defer cancel()
-	res, err := proposeAndMark(opCtx, []plane.Submit{*op}, func() (plane.Result, error) {
+	res, err := s.proposeAndMark(opCtx, []plane.Submit{*op}, func() (plane.Result, error) {
 		if op.Key != "" {
 			return s.log.proposeUntilKnown(opCtx, op)
 		}

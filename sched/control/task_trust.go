@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"net"
+	"slices"
 
 	"dfs/net/fault"
 	"dfs/sched/plane"
@@ -31,9 +32,10 @@ func trustOf(ctx context.Context) *trust.Client {
 	return registry
 }
 
-// trustedRuntime adds plane.ForTrusting to a runtime that this peer has only because it trusts the caller.
-func (s *taskSubmitter) trustedRuntime(ctx context.Context, runtime string) string {
-	if trustOf(ctx) != nil && s.abilities()&plane.RuntimesOf(runtime+plane.ForTrusting) != 0 {
+// trustedRuntime adds plane.ForTrusting to a runtime that this peer has only because it trusts the caller, and to that
+// of a trusted caller's task outside the sandbox.
+func (s *taskSubmitter) trustedRuntime(ctx context.Context, req TaskAsk, runtime string) string {
+	if trustOf(ctx) != nil && (req.NoSandbox || s.abilities()&plane.RuntimesOf(runtime+plane.ForTrusting) != 0) {
 		return runtime + plane.ForTrusting
 	}
 	return runtime
@@ -41,10 +43,10 @@ func (s *taskSubmitter) trustedRuntime(ctx context.Context, runtime string) stri
 
 // proposeAndMark calls propose, and marks the new tasks if their submitter is trusted. submits has the proposed Submit,
 // or those of a SubmitAll.
-func proposeAndMark(ctx context.Context, submits []plane.Submit,
+func (s *taskSubmitter) proposeAndMark(ctx context.Context, submits []plane.Submit,
 	propose func() (plane.Result, error)) (res plane.Result, err error) {
 	registry := trustOf(ctx)
-	if registry == nil {
+	if registry == nil || (s.abilities()&plane.WholeSandbox != 0 && !slices.ContainsFunc(submits, leavesSandbox)) {
 		return propose()
 	}
 
@@ -63,6 +65,10 @@ func proposeAndMark(ctx context.Context, submits []plane.Submit,
 		return marks, nil
 	})
 	return res, err
+}
+
+func leavesSandbox(op plane.Submit) bool {
+	return slices.ContainsFunc(op.Tasks, func(s plane.Spec) bool { return s.NoSandbox })
 }
 
 func (a forwardStdinRequest) mark() trust.Mark { return trust.InputMark(a.Task, a.From, a.Data, a.End) }

@@ -124,6 +124,7 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 	job.CPUs = int(task.CPUs)
 	job.Notes = options.Notes
 	job.Slurm = task.Slurm
+	job.NoSandbox = task.NoSandbox
 	setLogs(&job, attempt)
 	job.Path = scriptPath(job.ProgramEnvironment, options.Script)
 	job.WatchStdin = options.WatchStdin

@@ -32,6 +32,7 @@ const (
 	AskInput     // Name: a path on the drive; the daemon answers it, not a View
 	// Reports has the Runtimes of each member that may take tasks, also while it is away. The daemon answers it.
 	AskAbilities
+	AskProposers // Reports has the Proposer of each member that may submit tasks
 )
 
 const (
@@ -197,6 +198,8 @@ func (v View) Answer(ask Ask) (reply Reply, err error) {
 		return v.answerTasks(ask)
 	case AskAccounts:
 		reply.Accounts, err = v.Accounts()
+	case AskProposers:
+		reply.Reports, err = v.proposers()
 	case AskProcesses:
 		reply.Processes, err = v.Processes()
 	default:

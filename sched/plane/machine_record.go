@@ -31,6 +31,9 @@ type MachineRecord struct {
 	UIDs            []uint32 // the users that it admits, with the numbers of the drive
 	Mount           string   // its mount point, or ""
 	Cards           []Card   // the GPUs that it offers
+
+	CPUs         uint64 // that it offers; 0: unknown
+	TakesNoTasks bool   // it has the setting task-cpus 0
 }
 
 // Card is a GPU.
@@ -49,6 +52,8 @@ func (r *MachineRecord) fields(f *wire.FieldCodec) {
 		wire.Uints(f, &c.Index)
 		wire.String(f, &c.Name, NameMax)
 	})
+	wire.Uints(f, &r.CPUs)
+	wire.Bools(f, &r.TakesNoTasks)
 }
 
 // Equal reports whether two records say the same.
@@ -58,7 +63,7 @@ func (r *MachineRecord) Equal(other *MachineRecord) bool {
 
 // IsZero reports whether r says the same as no record.
 func (r *MachineRecord) IsZero() bool {
-	return !r.SandboxOptional && !r.TrustsOwnTasks && r.Obstacle+r.Mount == "" &&
+	return r.CPUs == 0 && !r.TakesNoTasks && !r.SandboxOptional && !r.TrustsOwnTasks && r.Obstacle+r.Mount == "" &&
 		len(r.Trust)+len(r.UIDs)+len(r.Cards) == 0
 }
 

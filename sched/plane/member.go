@@ -67,6 +67,10 @@ func RunBy(uid uint32) uint64 { return uint64(uid) << userShift }
 
 // Lacks says why the peer cannot run t however idle it is, or returns "".
 func (w *Report) Lacks(t Ready) string {
+	if t.NoSandbox {
+		return w.lacksForNoSandbox(&t)
+	}
+
 	runtime, member, _ := strings.Cut(t.Runtime, memberPrefix)
 	member, needsNetwork := strings.CutSuffix(member, suffixNetwork)
 	runtime, needsRoot := strings.CutSuffix(runtime, suffixRoot)

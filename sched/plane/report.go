@@ -23,6 +23,8 @@ type Report struct {
 
 	// Record does not travel by gossip. The sidecar reports its own, and the daemon answers with those of the log.
 	Record MachineRecord `level:"28"`
+
+	Proposer Proposer `level:"28"` // only in the answer to AskProposers
 }
 
 // Unmounted is a bit of Report.Runtimes: the peer has not mounted the drive. Earlier versions neither set nor read it.
@@ -37,7 +39,8 @@ func (w *Report) Draining() bool { return w.Slots > 0 && w.Capacity == 0 }
 
 func (w *Report) fields(f *wire.FieldCodec) {
 	wire.String(f, &w.Peer, OwnerMax)
-	added := wayBackFields.when(w.TaskMemory != TaskMemory{}) | level28Fields.when(!w.Record.IsZero())
+	added := wayBackFields.when(w.TaskMemory != TaskMemory{}) |
+		level28Fields.when(!w.Record.IsZero() || w.Proposer != Proposer{})
 	added = boolWithAddedFields(f, &w.Available, added, wayBackFields|level28Fields)
 	wire.String(f, &w.Gate, KeyMax)
 	for _, v := range []*uint64{&w.Slots, &w.Capacity, &w.OtherLoad, &w.Memory, &w.Runtimes} {
@@ -48,6 +51,7 @@ func (w *Report) fields(f *wire.FieldCodec) {
 	}
 	if added&level28Fields != 0 {
 		w.Record.fields(f)
+		w.Proposer.fields(f)
 	}
 }
 

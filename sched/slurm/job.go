@@ -28,6 +28,8 @@ type Job struct {
 
 	Export []string // NAME or NAME=VALUE
 
+	ExportsOnlyList bool // it has --export without ALL
+
 	Output, Error Pattern
 	Append        bool // an attempt does not empty these files
 
@@ -230,10 +232,12 @@ var exportedVariable = regexp.MustCompile(`^[A-Za-z_]\w*($|=)`)
 // setExport reads a list of variables. ALL passes none, because the caller's variables may hold secrets.
 func setExport(j *Job, value string) error {
 	j.Export = nil
+	j.ExportsOnlyList = true
 	for item := range strings.SplitSeq(value, ",") {
 		switch {
 		case strings.EqualFold(item, "ALL"):
 			j.ignore("--export=ALL")
+			j.ExportsOnlyList = false
 		case item == "", strings.EqualFold(item, "NONE"), strings.EqualFold(item, "NIL"):
 		case exportedVariable.MatchString(item):
 			j.Export = append(j.Export, item)

@@ -46,7 +46,7 @@ func TestOptionsHaveTheFormsAndUnitsOfSbatch(t *testing.T) {
 		"--out=%x.%j --err /dev/null":      {Output: "%x.%j", Error: Discard},
 		"--open-mode=append":               {Append: true},
 		"-N1 -n 2 --ntasks-per-node=4":     {Tasks: 2, TasksPerNode: 4},
-		"--export=NONE,A,B=1":              {Export: []string{"A", "B=1"}},
+		"--export=NONE,A,B=1":              {Export: []string{"A", "B=1"}, ExportsOnlyList: true},
 		"--export=ALL --mem=0":             {Ignored: []string{"--export=ALL", "--mem=0"}},
 		"--exclusive -x a --signal=USR1":   {Ignored: []string{"--exclusive", "--exclude", "--signal"}},
 		"--nodes=1-4 --gres=gpu:0":         {},

@@ -138,7 +138,7 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 		return err
 	}
 
-	if w.opts.Trust != nil {
+	if w.opts.Trust != nil && (job.Task.NoSandbox || !w.opts.WholeSandbox) {
 		job.Trusted, err = w.opts.Trust.Has(ctx, trust.TaskMarks(a.ID, job.Program, job.Task.Spec)[0])
 		if err != nil {
 			return w.redact(secretName, markRefused(op, err))
@@ -154,12 +154,19 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 		return w.redact(secretName, markRefused(op, err))
 	}
 
+	isUnwelcome := false
+	if job.Task.NoSandbox {
+		if isUnwelcome, err = w.admit(ctx, reply.Tasks[0].Ready(), &job); err != nil {
+			return w.redact(secretName, markRefused(op, err))
+		}
+	}
+
 	// The log has the drive's numbers of users and groups, which may differ from this machine's.
 	options, env := job.Task.RunOptions()
 	options.As = options.As.Renumbered(w.opts.IDs.Users.Here, w.opts.IDs.Groups.Here)
 	job.Task.Env = options.Variables(env)
 
-	if !w.reserve(a) || !w.holdCards(ctx, &job, a.Cards) {
+	if isUnwelcome || !w.reserve(a) || !w.holdCards(ctx, &job, a.Cards) {
 		clock.Sleep(ctx, giveBackAfter) // or this peer could take it again and again until its next report
 		op.GiveBack = true
 		return op

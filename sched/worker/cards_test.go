@@ -70,6 +70,7 @@ func startCardCluster(t *testing.T, n int, searchTime, exitTime time.Duration) *
 		host.stop()
 		host.adjustOptions = func(opts *Options) {
 			opts.Launcher = m
+			opts.Admission = admitAnn
 			opts.FindCards = func(ctx context.Context) []plane.Card {
 				clock.Sleep(ctx, searchTime)
 				return testCards
@@ -81,7 +82,10 @@ func startCardCluster(t *testing.T, n int, searchTime, exitTime time.Duration) *
 }
 
 func cardSpec(d time.Duration, gpus uint64, cardType string) plane.Spec {
-	return plane.Spec{Estimate: int64(d), NoSandbox: true, GPUs: gpus, GPUType: cardType}
+	spec := outsideSpec(annUID, d)
+	spec.GPUs = gpus
+	spec.GPUType = cardType
+	return spec
 }
 
 // Random histories under each discipline, while peers are cut off, crash, and lose answers.

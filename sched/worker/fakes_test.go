@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -263,7 +264,7 @@ func startCluster(t *testing.T, n int) *simulatedCluster {
 func (c *simulatedCluster) submit(specs ...plane.Spec) uint64 {
 	c.t.Helper()
 	for i := range specs {
-		specs[i].Runtime, specs[i].Home = "auto", "host-a"
+		specs[i].Runtime, specs[i].Home = cmp.Or(specs[i].Runtime, "auto"), "host-a"
 		if specs[i].Name == "" {
 			specs[i].Name = "sleep"
 		}
@@ -314,7 +315,7 @@ func (c *simulatedCluster) anyEnded(first, n uint64) bool {
 // submitViaClient submits through a peer that is never cut off.
 func (c *simulatedCluster) submitViaClient(spec plane.Spec) uint64 {
 	c.t.Helper()
-	spec.Runtime = "auto"
+	spec.Runtime = cmp.Or(spec.Runtime, "auto")
 	spec.Home = "host-a"
 	if spec.Name == "" {
 		spec.Name = "sleep"

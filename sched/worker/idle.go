@@ -10,7 +10,7 @@ import (
 // current mount point, although Options.Mount may remember one for a second.
 const idleAfterReports = 3
 
-// Changed tells the worker that the result of Options.Mount or Options.Gate may have changed.
+// Changed tells the worker that the result of Options.Mount, Options.Gate or Admission.Users may have changed.
 func (w *Worker) Changed() { clock.Wake(w.optionsChanged) }
 
 // sleepUntilChange sleeps until something has changed. Meanwhile the daemon keeps this peer's report valid.

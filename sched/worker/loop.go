@@ -148,7 +148,7 @@ func (w *Worker) reportWithoutLoad() plane.Report {
 	report.Slots = uint64(w.slotCount())
 	report.Capacity = w.capacity()
 	report.Gate = w.opts.Gate()
-	report.Record.Cards = w.offeredCards()
+	report.Record = w.Record()
 	report.Runtimes = w.Abilities()
 	if w.limits.Load().NoTasks {
 		report.Runtimes |= plane.OnlyConfidential

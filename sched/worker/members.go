@@ -33,6 +33,9 @@ func (w *Worker) checkMember(t *plane.Task) error {
 	if opts, _ := t.RunOptions(); opts.As == nil || opts.As.UID == 0 || plane.MemberOwner(opts.As.UID) != t.Owner {
 		return fault.New("task", fault.Permission, "it would not run as its owner")
 	}
+	if t.NoSandbox { // Worker.admit decides
+		return nil
+	}
 	if reason := (&plane.Report{Runtimes: w.Abilities()}).Lacks(t.Ready()); reason != "" {
 		return fault.New(w.opts.Daemon.Self(), fault.Refused, "%s", reason)
 	}

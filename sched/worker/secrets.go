@@ -155,6 +155,10 @@ func (w *Worker) loadSecret(job *Job) error {
 		return err
 	}
 
+	if s.Spec.NoSandbox != job.Task.NoSandbox { // any peer can submit a task with the name of a secret
+		return fault.New("confidential task", fault.Refused, "the log has another mode than was submitted")
+	}
+
 	job.Task.Spec = job.Task.WithSecret(s.Spec)
 	job.Program = s.Program
 	job.Restored = s.Checkpoint

@@ -59,6 +59,8 @@ type Options struct {
 	WholeSandbox  bool // no layer of the sandbox is missing, so the tasks of a task group's members may run here
 	MemberNetwork bool // these tasks may use the network
 
+	Admission Admission
+
 	Trust *trust.Client // knows the tasks that may lack the sandbox; nil: there are none
 
 	// Cipher returns the cipher for the files in Dir. If Cipher is nil, the files are not encrypted.
@@ -189,6 +191,8 @@ type Worker struct {
 
 	mountTrustedTill atomic.Int64 // by w.clock; see awaitMount
 
+	admitted admittedUsers
+
 	createdAt  time.Time
 	cardsFound chan struct{} // closed when cards is set
 	cards      []plane.Card
@@ -288,6 +292,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	background.Go(func() { w.findCards(ctx) })
 	background.Go(func() { w.watchTasks(ctx) })
 	background.Go(func() { w.encryptOldFiles(ctx) })
+	background.Go(func() { w.watchAdmittedUsers(ctx) })
 
 	// The session is still renewed after ctx has ended. Otherwise it could expire, and another peer could start a task
 	// whose program is still shutting down on this machine.

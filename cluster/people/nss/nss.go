@@ -98,17 +98,21 @@ func getentPath() string {
 
 // getent returns the entry for a key, or "".
 func getent(database, key string) string {
-	program := getentPath()
-	if key == "" || key[0] == '-' || program == "" {
+	if key == "" || key[0] == '-' || getentPath() == "" {
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), getentTimeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, program, database, key)
-	cmd.Dir = "/"
-	out, err := cmd.Output()
+
+	out, err := runGetent(database, key)
 	if err != nil {
 		return ""
 	}
 	return strings.TrimSpace(string(out))
+}
+
+func runGetent(args ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), getentTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, getentPath(), args...)
+	cmd.Dir = "/"
+	return cmd.Output()
 }

@@ -59,6 +59,9 @@ var batchFields = map[string]taskFieldParser{
 
 	"network": {parse: parseOnOff, expectedForm: wantBool}, "confidential": {parse: parseOnOff, expectedForm: wantBool},
 	"cached": {parse: parseOnOff, expectedForm: wantBool}, "fed": {expectedForm: wantBool},
+	"no_sandbox":   {expectedForm: wantBool},
+	"no-sandbox":   {requestField: "no_sandbox", parse: parseOnOff, expectedForm: wantBool},
+	"sandbox":      {parse: parseOnOff, expectedForm: wantBool},
 	"at_most_once": {expectedForm: wantBool},
 	"at-most-once": {requestField: "at_most_once", parse: parseOnOff, expectedForm: wantBool},
 
@@ -173,6 +176,9 @@ func parseBatchTask(object json.RawMessage) (d *taskDraft, err error) {
 		}
 	}
 
+	d.keepsSandbox = string(request["sandbox"]) == "true"
+	delete(request, "sandbox")
+
 	var t control.BatchTask
 	if v := request["input"]; v != nil {
 		err = json.Unmarshal(v, (*bytetext.BinarySafeStrings)(&d.paths.inputs))
@@ -192,8 +198,11 @@ func parseBatchTask(object json.RawMessage) (d *taskDraft, err error) {
 
 // acceptsField reports whether a field of the request can have a value.
 func acceptsField(name string, v json.RawMessage) bool {
-	if name == "input" {
+	switch name { // these two are no fields of the request, but have the type of one
+	case "input":
 		name = "inputs"
+	case "sandbox":
+		name = "no_sandbox"
 	}
 	object, err := json.Marshal(map[string]json.RawMessage{name: v})
 	return err == nil && json.Unmarshal(object, &control.BatchTask{}) == nil

@@ -84,6 +84,7 @@ func TestBatchFieldsMatchRunFlags(t *testing.T) {
 	})
 
 	isFromSbatchLines := map[string]bool{"error_log": true, "log_mode": true, "slurm": true, "must_fit": true}
+	isFromSbatchLines["may_wait"] = true // or from --wait
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[control.TaskAsk]()) {
 		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); !acceptsField(name, json.RawMessage("null")) {
 			t.Errorf("%s does not fit", name)

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -24,7 +25,7 @@ type failedTask struct {
 // explainFailure prints the likely reasons why a task has failed although its command works in the caller's shell.
 func (x *SubcommandFactory) explainFailure(c *cobra.Command, req *control.TaskAsk, t *failedTask) {
 	messages := t.lastOutput + "\n" + t.Error
-	printNote(c, cmp.Or(x.hiddenFileNote(req, t.Peer, messages), refusedSocketNote(req, messages)))
+	printNote(c, x.sandboxNote(req, t.Peer, messages))
 	if !startsPython(req) && missingModule.MatchString(messages) { // otherwise the note came before the start
 		printNote(c, x.unusedVenvNote(req))
 	}
@@ -46,6 +47,20 @@ var (
 	missingModule  = regexp.MustCompile(`No module named '(\w+)'`)
 	systemPath     = regexp.MustCompile(`^/(usr|s?bin|lib\w*|proc|dev)(/|$)`)
 )
+
+// sandboxNote returns a note if the sandbox is the likely reason for a task's messages.
+func (x *SubcommandFactory) sandboxNote(req *control.TaskAsk, peer, messages string) string {
+	if req.NoSandbox {
+		return ""
+	}
+
+	note := cmp.Or(x.hiddenFileNote(req, peer, messages), refusedSocketNote(req, messages))
+	cannotLeave := runtime.GOOS != "linux" || trustsCache(req) || isModule(req.Program) || req.Runtime == "starlark"
+	if note == "" || cannotLeave {
+		return note
+	}
+	return note + "; or use --no-sandbox, on machines that allow it"
+}
 
 // missingFileNames returns the names that a program's messages may call missing.
 func missingFileNames(messages string) (names []string) {

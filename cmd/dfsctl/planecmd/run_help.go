@@ -4,7 +4,7 @@ import "dfs/cmd/internal/cli"
 
 // runFlagGroups orders the flags of "dfsctl run" in its help.
 var runFlagGroups = []cli.FlagGroup{
-	{Title: "Program", Names: "name env runtime function args network confidential"},
+	{Title: "Program", Names: "name env runtime function args network no-sandbox sandbox confidential"},
 	{Title: "Input and output", Names: "detach stdin terminal input out log"},
 	{Title: "Limits", Names: "cpus memory timeout cpu output grace claim"},
 	{Title: "Scheduling", Names: "peer priority estimate after after-batch"},
@@ -25,6 +25,10 @@ file, or any script with --runtime starlark, runs as Starlark.
 dfs obeys the #SBATCH lines of a Slurm script unless flags override them, and refuses lines that it cannot obey, such
 as requests for GPUs or several nodes. The script gets Slurm's variables and an srun for single-task steps, as does a
 .slurm or .sbatch file without such lines.
+
+--no-sandbox runs a command or script as an ordinary process of your user, on a machine with the setting task-sandbox
+optional. A Slurm script runs that way by default if every machine that could take it admits you, and then inherits
+PATH and other variables that select software. --sandbox keeps it in the sandbox.
 
 If your current directory is on the drive, the task runs there. Otherwise it runs at its first --input, in $DFS_OUT,
 or in a temporary directory. Without --data, it is submitted to the peer whose mount contains the current directory,

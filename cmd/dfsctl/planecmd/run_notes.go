@@ -91,9 +91,9 @@ func (x *SubcommandFactory) unusedVenvNote(req *control.TaskAsk) string {
 	switch {
 	case dir == "", len(req.Command) > 0 && strings.Contains(req.Command[0], filepath.Base(dir)+"/bin/"):
 		return ""
-	case x.isOnDrive(dir) && isInTaskEnv:
+	case (req.NoSandbox || x.isOnDrive(dir)) && isInTaskEnv:
 		return ""
-	case x.isOnDrive(dir):
+	case req.NoSandbox, x.isOnDrive(dir):
 		return "tasks do not inherit the active environment " + cli.ShellQuote(dir) + "; " + advice
 	case isInTaskEnv:
 		return "tasks find " + cli.ShellQuote(dir) +

@@ -29,6 +29,8 @@ type taskDraft struct {
 	isTemplate   bool // of --each: the placeholders are replaced later, for each task
 	isMemoryBare bool // the memory was written without a unit
 
+	keepsSandbox bool // --sandbox
+
 	hasPathTemplates bool // isTemplate, and paths have placeholders
 
 	isLargeBinary bool   // file is too large for the log, and runs as a command
@@ -65,6 +67,7 @@ type requestBuilder struct {
 	references map[string][]byte             // to large modules
 	scripts    map[[2]string]control.TaskAsk // the result of setScriptPath, by file and working directory
 	printed    map[string]bool               // notes and warnings
+	modes      map[control.ModeAsk]control.Mode
 }
 
 func (x *SubcommandFactory) newRequestBuilder(c *cobra.Command, isDetached bool) *requestBuilder {
@@ -78,6 +81,7 @@ func (x *SubcommandFactory) newRequestBuilder(c *cobra.Command, isDetached bool)
 		references:        map[string][]byte{},
 		scripts:           map[[2]string]control.TaskAsk{},
 		printed:           map[string]bool{},
+		modes:             map[control.ModeAsk]control.Mode{},
 	}
 }
 
@@ -94,14 +98,15 @@ func (b *requestBuilder) build(drafts ...*taskDraft) error {
 	keepSharedLogs(drafts)
 
 	b.choosePeerByPrograms(drafts)
-	if err := forEachDraft(drafts, b.locateProgram, b.checkPaths); err != nil {
+	if err := forEachDraft(drafts, b.locateProgram, b.checkPaths, b.chooseMode); err != nil {
 		return err
 	}
 
 	sharedEnv := append(b.homeEnv(), batchEnvOf(drafts)...)
 	home := sync.OnceValue(b.homeOnDrive)
 	for _, d := range drafts {
-		if d.req.Slurm && home() != "" && !hasVariable(&d.req, "HOME") { // job scripts find their software below ~
+		// Job scripts find their software below ~. Outside the sandbox, that is the home of the machine's account.
+		if d.req.Slurm && !d.req.NoSandbox && home() != "" && !hasVariable(&d.req, "HOME") {
 			d.req.Env = append(d.req.Env, "HOME="+home())
 		}
 		d.req.Owner = cmp.Or(d.req.Owner, currentUserName())

@@ -65,6 +65,9 @@ func (x *SubcommandFactory) taskInfoCmd() *cobra.Command {
 		} else if t.Runtime != "" {
 			fmt.Fprintf(w, "runtime\t%s\n", t.Runtime)
 		}
+		if t.NoSandbox {
+			fmt.Fprintln(w, "sandbox\tnone")
+		}
 		if t.Function != "" {
 			fmt.Fprintf(w, "function\t%s\n", cli.Printable(t.Function))
 		}

@@ -103,7 +103,7 @@ func (p *SidecarBackend) Relay(ctx context.Context, peer, verb string, req []byt
 		to = member.ID
 	}
 	if to == p.ID.ID() {
-		return p.callSidecar(ctx, verb, req)
+		return p.callSidecar(ctx, to, verb, req)
 	}
 	reply := &peerLocalKVMessage{kind: KindRelay}
 	err := p.Net.Call(ctx, to, &peerLocalKVMessage{KindRelay, append(wire.AppendString(nil, verb), req...)}, reply)
@@ -126,17 +126,19 @@ func (p *SidecarBackend) ServeRelay(
 			return nil, err
 		}
 	}
-	b, err := p.callSidecar(ctx, verb, r.Rest())
+	b, err := p.callSidecar(ctx, from, verb, r.Rest())
 	return &peerLocalKVMessage{KindRelay, b}, err
 }
 
 // relayedVerb matches no path that leads to another verb. The sidecar would serve that as a request of its owner.
 var relayedVerb = regexp.MustCompile("^" + link.SidecarVerb + "[a-z-]+$")
 
-func (p *SidecarBackend) callSidecar(ctx context.Context, verb string, req []byte) (answer []byte, err error) {
+func (p *SidecarBackend) callSidecar(
+	ctx context.Context, from cluster.PeerID, verb string, req []byte,
+) (answer []byte, err error) {
 	if !relayedVerb.MatchString(verb) {
 		return nil, fault.New("relay", fault.Refused, "%s is not for other peers", verb)
 	}
-	err = p.sidecar.Ask(ctx, verb, json.RawMessage(req), (*json.RawMessage)(&answer))
+	err = p.sidecar.Relay(ctx, from, verb, req, (*json.RawMessage)(&answer))
 	return answer, err
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"testing"
 
+	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/localrpc"
 	"dfs/sched/control"
@@ -32,7 +33,7 @@ func TestRemotePeersMayCallOnlyPeerVerbs(t *testing.T) {
 		"near/../task/submit":     fault.Refused,
 		"near/%2e%2e/task/submit": fault.Refused,
 	} {
-		if _, err := backend.callSidecar(t.Context(), verb, []byte("{}")); !errors.Is(err, want) {
+		if _, err := backend.callSidecar(t.Context(), cluster.PeerID{1}, verb, []byte("{}")); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", verb, err, want)
 		}
 	}

@@ -311,6 +311,18 @@ func (s *Supervisor) sidecarProcess(cfg peerconf.Config) child.Process {
 	if cfg.TaskPaths != "" {
 		args = append(args, "--task-paths="+cfg.TaskPaths, "--mount="+cfg.Mount, "--unlock-file="+cfg.UnlockFile)
 	}
+	if cfg.NoSandbox.Optional {
+		args = append(args, "--task-sandbox-optional", "--mount="+cfg.Mount)
+	}
+	if cfg.NoSandbox.Trust != "" {
+		args = append(args, "--task-trust="+cfg.NoSandbox.Trust)
+	}
+	if cfg.NoSandbox.Scratch != "" {
+		args = append(args, "--task-scratch="+cfg.NoSandbox.Scratch)
+	}
+	if cfg.NoSandbox.GPUs != "" {
+		args = append(args, "--task-gpus="+cfg.NoSandbox.GPUs)
+	}
 	if cfg.Weaker {
 		args = append(args, "--weaker-sandbox")
 	}

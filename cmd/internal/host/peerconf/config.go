@@ -66,6 +66,7 @@ type Config struct {
 	TaskNetwork bool                // members' tasks may use this machine's network
 	TaskPaths   string              // further paths that tasks may read, with commas between them
 	TaskLimits  TaskLimits
+	NoSandbox   NoSandboxSettings
 	AllowOther  bool              // other users see the mount, with the kernel's permission checks
 	ReadOnly    bool              // the drive is mounted read-only
 	MountUser   string            // on Windows, the account or group that may use the drive; "": the daemon's user
@@ -257,6 +258,34 @@ var settings = []settingDef{
 		syntax: human.TextOrOff,
 		set:    setTaskPaths,
 		usage:  "comma-separated additional paths that non-root tasks may read, or off",
+	},
+	{
+		name:        "task-sandbox",
+		defaultText: "required",
+		syntax:      human.Keyword,
+		set:         setTaskSandbox,
+		usage: "required, or optional to allow --no-sandbox; that equals a login here, and whoever runs a " +
+			"trusted peer can submit as any UID",
+	},
+	{
+		name:   "task-trust",
+		isList: true,
+		syntax: human.TextOrOff,
+		set:    setTaskTrust,
+		usage:  "peers besides admins whose tasks may leave the sandbox here, or all; each can submit as any UID",
+	},
+	{
+		name:        "task-scratch",
+		defaultText: defaultTaskScratch,
+		set:         setTaskScratch,
+		usage:       "local directory for the TMPDIR of tasks outside the sandbox",
+	},
+	{
+		name:        "task-gpus",
+		defaultText: "all",
+		syntax:      human.Keyword,
+		set:         setTaskGPUs,
+		usage:       "NVIDIA cards for tasks: all, none, or indexes such as 0,2-3",
 	},
 	{
 		name:     "allow-other",
@@ -507,7 +536,8 @@ var flagGroups = []cli.FlagGroup{
 	{Title: "Storage", Names: "capacity disk ssd no-store cache copies copy-later trash"},
 	{Title: "Network", Names: "listen advertise tracker no-beacon"},
 	{Title: "Repair", Names: "repair-after repair-after-stop repair-rate rebalance-after upkeep-hours"},
-	{Title: "Tasks", Names: "task-cpus task-memory task-group task-network task-paths weaker-sandbox plane plane-open"},
+	{Title: "Tasks", Names: "task-cpus task-memory task-group task-network task-paths task-sandbox task-trust " +
+		"task-scratch task-gpus weaker-sandbox plane plane-open"},
 	{Title: "Monitoring", Names: "http on-event log-level"},
 }
 

@@ -106,6 +106,7 @@ func (c *Config) Warnings(createsCluster bool) (warnings []string) {
 	}
 
 	warnings = append(warnings, c.taskGroupWarnings()...)
+	warnings = append(warnings, c.taskSandboxWarnings()...)
 	warnings = append(warnings, c.taskPathWarnings()...)
 	warnings = append(warnings, c.ssdWarnings()...)
 	for _, s := range []struct{ name, text string }{

@@ -6,6 +6,7 @@ package linktest
 import (
 	"cmp"
 	"context"
+	"crypto/ed25519"
 	"maps"
 	"slices"
 	"sync"
@@ -51,8 +52,11 @@ func New(t testing.TB) *Cluster {
 	c.machine = m
 	m.Subscribe(c)
 
+	key := make(ed25519.PublicKey, ed25519.PublicKeySize)
+	proposer := cluster.Member{ID: cluster.IDOf(key), Key: key, Name: "proposer"} // of the ops of all peers
 	for _, fact := range []state.ClusterFactOp{
-		state.OpenSession{Peer: cluster.PeerID{1}},
+		state.OpenSession{Peer: proposer.ID},
+		state.Genesis{First: proposer},
 		state.RaiseFormatLevel{Level: level.Newest},
 	} {
 		if _, err := c.apply(state.Encode(fact)); err != nil {

@@ -1,0 +1,70 @@
+package plane
+
+import (
+	"strings"
+	"testing"
+
+	"dfs/net/fault"
+)
+
+func TestRecordAdmitsOnlyTrustedPeersUsersAndPaths(t *testing.T) {
+	from := func(submitter, restarter Proposer) func(*MachineRecord, *Applicant) {
+		return func(_ *MachineRecord, a *Applicant) { a.Origin = Origin{submitter, restarter} }
+	}
+	self, desk, stranger := Proposer{Name: "server"}, Proposer{Name: "desk"}, Proposer{Name: "pc"}
+	admin := Proposer{Name: "boss", IsAdmin: true}
+
+	for name, c := range map[string]struct {
+		change func(*MachineRecord, *Applicant)
+		want   string // a part of the refusal; "": admitted
+	}{
+		"itself":                {from(self, self), ""},
+		"admin":                 {from(admin, admin), ""},
+		"named":                 {from(desk, admin), ""},
+		"stranger":              {from(stranger, stranger), "dfsd config set task-trust desk,pc,"},
+		"retried by a stranger": {from(admin, stranger), "does not trust pc"},
+		"retried by an admin":   {from(stranger, admin), "does not trust pc"},
+
+		"all":        {func(r *MachineRecord, a *Applicant) { r.Trust, a.Submitter = []string{"all"}, stranger }, ""},
+		"no record":  {func(r *MachineRecord, _ *Applicant) { *r = MachineRecord{} }, "optional task-trust desk,"},
+		"obstacle":   {func(r *MachineRecord, _ *Applicant) { r.Obstacle = "no cgroup" }, "no cgroup"},
+		"other user": {func(_ *MachineRecord, a *Applicant) { a.UID++ }, "UID 3001"},
+		"no user":    {func(_ *MachineRecord, a *Applicant) { a.HasUser = false }, "unknown"},
+		"other path": {func(_ *MachineRecord, a *Applicant) { a.Mount = "/mnt" }, "at /mnt"},
+		"no path":    {func(_ *MachineRecord, a *Applicant) { a.Mount = "" }, ""},
+		"claims own": {func(_ *MachineRecord, a *Applicant) { a.IsOwn, a.UID = true, 0 }, "UID 0"},
+	} {
+		record := MachineRecord{SandboxOptional: true, Trust: []string{"desk"}, UIDs: []uint32{3000}, Mount: "/dfs"}
+		applicant := Applicant{Origin: Origin{desk, desk}, HasUser: true, UID: 3000, Mount: "/dfs"}
+		c.change(&record, &applicant)
+
+		if got := record.Refuses("server", applicant); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestUnadmittedTasksHideNoOthers(t *testing.T) {
+	f := newFixture(t)
+	specOf := func(uid uint32, noSandbox bool) Spec {
+		return Spec{Name: "true", Runtime: "native", Command: []string{"true"}, Home: "a", NoSandbox: noSandbox,
+			Env: RunOptions{As: &Identity{UID: uid, GID: uid}}.Variables(nil)}
+	}
+	for range 2 * readyPerList {
+		f.mustPropose(&Submit{Tasks: []Spec{specOf(3000, true)}})
+	}
+	first := f.mustPropose(&Submit{Tasks: []Spec{specOf(3001, true), specOf(3000, false)}}).ID
+
+	work, _, err := f.view().Work(false)
+	if err != nil || len(work) != readyPerList+2 || work[readyPerList].ID != first {
+		t.Errorf("got %d tasks, %v; want %d of the first user, and the two others", len(work), err, readyPerList)
+	}
+}
+
+func TestLogRefusesContradictoryModes(t *testing.T) {
+	f := newFixture(t)
+	for _, spec := range []Spec{{GPUs: 1}, {NoSandbox: true, Same: []byte{1}}, {NoSandbox: true, GPUType: "a100"}} {
+		spec.Name, spec.Runtime, spec.Home, spec.Command = "true", "native", "a", []string{"true"}
+		f.requireRefused(fault.Invalid, &Submit{Tasks: []Spec{spec}})
+	}
+}
