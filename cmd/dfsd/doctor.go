@@ -188,6 +188,9 @@ func examinePeer(ctx context.Context, cfg peerconf.Config) []doctorCheckResult {
 	if cfg.Plane != "off" {
 		results = append(results, checkPrograms(ctx, cfg, running))
 	}
+	if cfg.Plane != "off" && running {
+		results = append(results, checkGPUs(ctx, cfg)...)
+	}
 
 	if !running && cfg.Mount != "" {
 		if err := peerconf.CheckMount(cfg.Data, cfg.Mount, peerdir.HasIdentity(cfg.Data)); err != nil {

@@ -24,6 +24,7 @@ import (
 	"dfs/net/fault"
 	"dfs/net/localrpc"
 	"dfs/sched/control"
+	"dfs/sched/gpu/nvidia"
 )
 
 const (
@@ -44,6 +45,8 @@ type taskRuntimeAvailability struct {
 type taskAbilities struct {
 	Runtimes          []taskRuntimeAvailability `json:"runtimes"`
 	SandboxIncomplete bool                      `json:"sandbox_incomplete"`
+
+	GPUs *nvidia.Inventory `json:"gpus"` // nil: it has not looked for any
 }
 
 // queryAbilities asks the sidecar which programs it can run. If none runs, one is started for that.

@@ -32,6 +32,7 @@ import (
 	"dfs/net/fault"
 	"dfs/net/localrpc"
 	"dfs/sched/control"
+	"dfs/sched/gpu"
 	"dfs/sched/launch"
 	"dfs/sched/plane/link"
 	"dfs/sched/runner"
@@ -228,6 +229,12 @@ func run(ctx context.Context, settings sidecarSettings) error {
 		logger.Warn("programs would go on if this process hung", "err", err)
 	}
 
+	cards := &cardFinder{log: logger}
+	if cards.selected, err = gpu.ParseSelection(settings.noSandbox.GPUs); err != nil {
+		return fault.WrapKind("task-gpus", fault.Invalid, err)
+	}
+	defer cards.close()
+
 	launcher := launch.New(taskRunner, service)
 	wholeSandbox := taskRunner.WholeSandbox()
 	ctx, stop := context.WithCancel(ctx)
@@ -244,6 +251,7 @@ func run(ctx context.Context, settings sidecarSettings) error {
 		})
 	}
 
+	admission := settings.admission(taskRunner, registry != nil)
 	taskWorker := worker.New(worker.Options{
 		Daemon:        link.CombineOps(link.Dial(data)),
 		Launcher:      launcher,
@@ -261,7 +269,8 @@ func run(ctx context.Context, settings sidecarSettings) error {
 		AddedAge:      addedAge,
 		WholeSandbox:  wholeSandbox,
 		MemberNetwork: settings.taskNetwork,
-		Admission:     settings.admission(taskRunner, registry != nil),
+		Admission:     admission,
+		FindCards:     cards.findFunc(admission),
 		Limits:        worker.Limits(settings.taskLimits),
 	})
 
@@ -272,6 +281,7 @@ func run(ctx context.Context, settings sidecarSettings) error {
 
 	serveHealth := func(w http.ResponseWriter, _ *http.Request) {
 		report := abilitiesReport(launcher.Abilities(), wholeSandbox)
+		report["gpus"] = cards.inventory.Load()
 		report["health"] = "healthy"
 		report["pid"] = os.Getpid()
 		w.Header().Set("Content-Type", "application/json")

@@ -59,6 +59,9 @@ type TaskAsk struct {
 
 	NoSandbox bool `json:"no_sandbox,omitempty"` // run it as an ordinary process, on a machine that admits it
 	MayWait   bool `json:"may_wait,omitempty"`   // with NoSandbox: let it wait if no machine admits it yet
+
+	GPUs    uint64 `json:"gpus,omitempty"`     // whole cards of one machine; they need NoSandbox
+	GPUType string `json:"gpu_type,omitempty"` // words of the cards' names
 }
 
 // Unlimited is the value of TaskAsk.Timeout or TaskAsk.CPU that means no limit. The value 0 selects the default limit.

@@ -12,6 +12,7 @@ import (
 	"dfs/net/escape"
 	"dfs/net/fault"
 	"dfs/net/frozen"
+	"dfs/sched/gpu"
 	"dfs/sched/plane"
 	"dfs/sched/worker"
 )
@@ -166,6 +167,8 @@ func (s *taskSubmitter) buildSpec(ctx context.Context, req TaskAsk, languages *l
 		Output:     req.Output,
 		Network:    req.Network,
 		NoSandbox:  req.NoSandbox,
+		GPUs:       req.GPUs,
+		GPUType:    req.GPUType,
 		Once:       req.Once || req.Fed,
 		Fed:        req.Fed,
 		Columns:    uint64(req.Columns),
@@ -182,6 +185,9 @@ func (s *taskSubmitter) buildSpec(ctx context.Context, req TaskAsk, languages *l
 			"a task with standard input can have neither retries nor an array")
 	}
 
+	if err := gpu.CheckType(req.GPUType); err != nil {
+		return spec, fault.WrapKind("task submit", fault.Invalid, err)
+	}
 	if printableName(req.Label) != req.Label {
 		return spec, fault.New("task submit", fault.Invalid, "a label is one line of at most %d printable bytes",
 			plane.NameMax)

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"dfs/net/frozen"
 )
 
 // Limits of a machine's cards, and of requests.
@@ -65,7 +67,7 @@ func ParseSelection(text string) (cards Set, err error) {
 	}
 
 	for item := range strings.SplitSeq(text, ",") {
-		firstText, lastText, isRange := strings.Cut(strings.TrimSpace(item), "-")
+		firstText, lastText, isRange := strings.Cut(strings.Trim(item, " "), "-")
 		if !isRange {
 			lastText = firstText
 		}
@@ -149,7 +151,7 @@ func Matches(cardType, name string) bool {
 	return !slices.ContainsFunc(words(cardType), isMissing)
 }
 
-func words(text string) []string { return strings.FieldsFunc(strings.ToLower(text), isSeparator) }
+func words(text string) []string { return strings.FieldsFunc(strings.Map(frozen.Fold, text), isSeparator) }
 
 func isSeparator(c rune) bool {
 	return (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9')

@@ -125,6 +125,7 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 	job.Notes = options.Notes
 	job.Slurm = task.Slurm
 	job.NoSandbox = task.NoSandbox
+	job.Cards = attempt.Cards
 	setLogs(&job, attempt)
 	job.Path = scriptPath(job.ProgramEnvironment, options.Script)
 	job.WatchStdin = options.WatchStdin
@@ -195,6 +196,9 @@ func sandboxView(job worker.Job, env []string, options plane.RunOptions) runner.
 			[]string{fmt.Sprint("DFS_CPUS=", task.CPUs)})
 	}
 	env = slices.Concat(slurmVariables(&task, env), env)
+	if job.Cards != nil {
+		env = append(env, job.Cards.Variables()...)
+	}
 	view := runner.ProgramEnvironment{
 		Env:      append([]string{"DFS_PEER=" + task.Peer, "DFS_CPUS=1"}, env...),
 		As:       (*runner.Identity)(options.As),
@@ -255,6 +259,7 @@ func slurmVariables(task *plane.Task, env []string) (variables []string) {
 		SubmitHost: task.Home,
 		CPUs:       max(task.CPUs, 1),
 		Restarts:   max(task.Attempt, 1) - 1,
+		Cards:      task.Cards,
 	}
 	if !has("SLURM_MEM_PER_CPU") {
 		attempt.Memory = task.Memory

@@ -13,6 +13,7 @@ import (
 
 	"dfs/net/bytetext"
 	"dfs/net/fault"
+	"dfs/sched/gpu"
 	"dfs/sched/runner/files"
 	"dfs/sched/runner/jail"
 	"dfs/sched/runner/protocol"
@@ -62,6 +63,7 @@ type Job struct {
 	// NoSandbox runs a native program as an ordinary process of its user. The caller decides who may do that. If this
 	// process is root, As must name another user with an account here, unless the job is Trusted.
 	NoSandbox bool
+	Cards     *gpu.Set // the GPUs that srun divides among steps; nil: the machine offers none
 
 	WatchStdin   bool // without Stdin, the program gets an empty file in place of /dev/null; see Outcome.ReadStdin
 	Slurm        bool // a native program finds srun; see Outcome.Aborted

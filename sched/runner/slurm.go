@@ -27,6 +27,7 @@ func (p *Process) addSlurmCommands(spec *jail.Spec, binary string) error {
 	profile := path.Join(root, "etc/profile.d/slurm.sh")
 	job := jobcmd.Job{
 		CPUs:      max(spec.CPUs, 1),
+		Cards:     p.job.Cards,
 		StateDir:  path.Join(spec.Home(), ".srun"),
 		AbortFile: path.Join(spec.Home(), jail.AbortFile),
 	}

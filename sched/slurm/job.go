@@ -25,6 +25,7 @@ type Job struct {
 	NoRequeue bool
 
 	Tasks, TasksPerNode uint64
+	GPUOptions
 
 	Export []string // NAME or NAME=VALUE
 
@@ -52,6 +53,10 @@ func (s *Script) Job() (Job, error) {
 		}
 	}
 
+	if option, err := job.completeGPUs(); err != nil {
+		line, _ := s.Find(option)
+		refusals = append(refusals, &Error{line, err.Error()})
+	}
 	if line, _ := s.Find("ntasks"); job.TasksPerNode > 0 && job.Tasks > job.TasksPerNode {
 		refusals = append(refusals, &Error{line, "with --ntasks-per-node, these tasks need more than one node"})
 	}
@@ -98,15 +103,15 @@ var rules = map[string]rule[Job]{
 	"ntasks-per-node": {set: setTasksPerNode},
 	"tasks-per-node":  {set: setTasksPerNode},
 
-	"cpus-per-gpu":    {set: accept(`^0$`, errNoGPUs)},
-	"gpu-bind":        {set: accept(`^none$`, errNoGPUs)},
-	"gpus":            {set: accept(`^0$`, errNoGPUs)},
-	"gpus-per-node":   {set: accept(`^0$`, errNoGPUs)},
-	"gpus-per-socket": {set: accept(`^0$`, errNoGPUs)},
-	"gpus-per-task":   {set: accept(`^0$`, errNoGPUs)},
-	"gres":            {set: accept(`^(none|gpu:0)$`, errors.New("tasks get no GPUs or other generic resources"))},
-	"mem-per-gpu":     {set: accept(`^0$`, errNoGPUs)},
-	"ntasks-per-gpu":  {set: accept(`^0$`, errNoGPUs)},
+	"cpus-per-gpu":  {set: setCPUsPerGPU},
+	"gpus":          {set: func(j *Job, v string) error { return setGPUs(&j.Total, v) }},
+	"gpus-per-node": {set: func(j *Job, v string) error { return setGPUs(&j.PerNode, v) }},
+	"gpus-per-task": {set: func(j *Job, v string) error { return setGPUs(&j.PerTask, v) }},
+	"gres":          {set: setGres},
+	"mem-per-gpu":   {set: setMemoryPerGPU},
+
+	"gpus-per-socket": {set: accept(`^0$`, errors.New("dfs does not know sockets; use --gpus"))},
+	"ntasks-per-gpu":  {set: accept(`^0$`, errors.New("give the number of tasks with --ntasks"))},
 
 	"account":           {},
 	"acctg-freq":        {},
@@ -120,6 +125,7 @@ var rules = map[string]rule[Job]{
 	"exclude":           {},
 	"exclusive":         {isSwitch: true},
 	"get-user-env":      {isSwitch: true},
+	"gpu-bind":          {},
 	"gres-flags":        {},
 	"hint":              {},
 	"mail-type":         {},
@@ -157,10 +163,7 @@ var namesByLetter = map[byte]string{
 	'k': "no-kill", 'm': "distribution", 'O': "overcommit", 'x': "exclude",
 }
 
-var (
-	errNoGPUs  = errors.New("tasks get no GPUs")
-	errOneNode = errors.New("a job runs on one node")
-)
+var errOneNode = errors.New("a job runs on one node")
 
 // accept returns the setter of an option that may only ask for what every task gets.
 func accept(pattern string, refusal error) func(*Job, string) error {

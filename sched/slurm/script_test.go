@@ -2,6 +2,7 @@ package slurm
 
 import (
 	"errors"
+	"fmt"
 	"reflect"
 	"strings"
 	"testing"
@@ -60,11 +61,40 @@ func TestOptionsHaveTheFormsAndUnitsOfSbatch(t *testing.T) {
 	}
 }
 
+func TestGPUOptionsAddUpToOneRequest(t *testing.T) {
+	for options, want := range map[string]string{
+		"--gres=gpu":                        "1 for 1",
+		"--gres=gpu:2":                      "2 for 1",
+		"--gres=gpu:a100":                   "a100:1 for 1",
+		"--gres=gpu:2080ti":                 "2080ti:1 for 1",
+		"--gres=gpu:4090:2":                 "4090:2 for 1",
+		"--gres=gpu --gres=none":            "0 for 1",
+		"-G v100:3":                         "v100:3 for 1",
+		"--gpus-per-node=2 -n 4":            "2 for 4",
+		"--gpus-per-task=2 -n 3":            "6 for 3",
+		"--gpus-per-task=2 -G 4":            "4 for 2",
+		"--gpus-per-task=1 --gres=gpu:t4:4": "t4:4 for 1",
+	} {
+		job, err := readJob("#SBATCH " + options)
+
+		if got := fmt.Sprint(job.GPURequest(), " for ", job.TaskCount()); got != want || err != nil {
+			t.Errorf("%s: got %s tasks, %v; want %s", options, got, err, want)
+		}
+	}
+}
+
 func TestRefusalNamesTheLine(t *testing.T) {
 	for line, want := range map[string]string{
-		"#SBATCH --gres=gpu:a100:2":         "no GPUs",
-		"#SBATCH -G 1":                      "no GPUs",
-		"#SBATCH --gpus-per-node=1":         "no GPUs",
+		"#SBATCH --gres=gpu:1,tmp:9G":       "only generic resource",
+		"#SBATCH --gres=shard:1":            "only generic resource",
+		"#SBATCH --gres=gpu:0.5":            "TYPE:N",
+		"#SBATCH --gres=gpu:":               "TYPE:N",
+		"#SBATCH -G a100":                   "TYPE:N",
+		"#SBATCH -G a:1 --gres=gpu:b":       "one type",
+		"#SBATCH -n 9 --gpus-per-task=8":    "so many GPUs",
+		"#SBATCH -c2 --cpus-per-gpu=2":      "exclude",
+		"#SBATCH --mem=1 --mem-per-gpu=1":   "exclude",
+		"#SBATCH --gpus-per-socket=1":       "use --gpus",
 		"#SBATCH -N 2":                      "one node",
 		"#SBATCH --nodes=10":                "one node",
 		"#SBATCH -n 8 --ntasks-per-node=4":  "one node",

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"dfs/sched/gpu"
 )
 
 // Step is a call of srun that starts one task.
 type Step struct {
-	Job // the options that srun shares with sbatch: Name, CPUs, Time, Dir, Append and the counts of tasks
+	Job // the options that srun shares with sbatch: Name, CPUs, Time, Dir, Append, GPUs and the counts of tasks
 
 	Command []string
 	Label   bool // each line of output begins with the number of the task
@@ -20,6 +22,9 @@ type Step struct {
 	jobID                 string
 
 	exact, exclusive, overlap, overcommit bool
+
+	asksForGPUs    bool // an option gives their number, which may be 0
+	jobGPUsPerTask gpu.Request
 }
 
 // stepRules has the options of srun that dfs knows. It ignores only those that choose resources within the job, or
@@ -49,12 +54,11 @@ var stepRules = map[string]rule[Step]{
 	"overlap":    {isSwitch: true, set: func(s *Step, _ string) error { s.overlap = true; return nil }},
 	"quiet":      {isSwitch: true, set: func(s *Step, _ string) error { s.Quiet = true; return nil }},
 
-	"gres": {set: func(_ *Step, v string) error {
-		if v != "none" {
-			return errors.New("dfs cannot obey this option")
-		}
-		return nil
-	}},
+	"cpus-per-gpu":  asInJob("cpus-per-gpu"),
+	"gpus":          gpuRule("gpus"),
+	"gpus-per-node": gpuRule("gpus-per-node"),
+	"gpus-per-task": gpuRule("gpus-per-task"),
+	"gres":          gpuRule("gres"),
 
 	"account":          {},
 	"comment":          {},
@@ -63,11 +67,14 @@ var stepRules = map[string]rule[Step]{
 	"cpu-freq":         {},
 	"cpu_bind":         {},
 	"distribution":     {},
+	"gpu-bind":         {},
+	"gres-flags":       {},
 	"hint":             {},
 	"kill-on-bad-exit": {isSwitch: true, takesSuffix: true},
 	"mem":              {},
 	"mem-bind":         {},
 	"mem-per-cpu":      {},
+	"mem-per-gpu":      {},
 	"mem_bind":         {},
 	"mpi":              {},
 	"ntasks-per-core":  {},
@@ -80,15 +87,16 @@ var stepRules = map[string]rule[Step]{
 }
 
 var stepNamesByLetter = map[byte]string{
-	'A': "account", 'C': "constraint", 'c': "cpus-per-task", 'D': "chdir", 'e': "error", 'i': "input",
-	'J': "job-name", 'K': "kill-on-bad-exit", 'l': "label", 'm': "distribution", 'N': "nodes", 'n': "ntasks",
-	'O': "overcommit", 'o': "output", 'p': "partition", 'Q': "quiet", 's': "oversubscribe", 't': "time",
-	'u': "unbuffered", 'v': "verbose", 'W': "wait", 'w': "nodelist",
+	'A': "account", 'C': "constraint", 'c': "cpus-per-task", 'D': "chdir", 'e': "error", 'G': "gpus",
+	'i': "input", 'J': "job-name", 'K': "kill-on-bad-exit", 'l': "label", 'm': "distribution", 'N': "nodes",
+	'n': "ntasks", 'O': "overcommit", 'o': "output", 'p': "partition", 'Q': "quiet", 's': "oversubscribe",
+	't': "time", 'u': "unbuffered", 'v': "verbose", 'W': "wait", 'w': "nodelist",
 }
 
 // stepVariables lists the variables that stand for options of srun. Later entries, and then the arguments, overrule
 // earlier ones.
 var stepVariables = []struct{ variable, option string }{
+	{"SLURM_CPUS_PER_GPU", "cpus-per-gpu"},
 	{"SLURM_EXACT", "exact"},
 	{"SLURM_EXPORT_ENV", "export"},
 	{"SLURM_NTASKS", "ntasks"},
@@ -106,6 +114,7 @@ func asInJob(name string) rule[Step] {
 // cannot run the step as Slurm would.
 func ParseStep(args []string, getenv func(string) string, jobCPUs int) (*Step, error) {
 	s := &Step{export: "ALL"}
+	s.jobGPUsPerTask, _ = gpu.ParseRequest(getenv("SLURM_GPUS_PER_TASK")) // zero if it is not set
 	for _, v := range stepVariables {
 		if value := getenv(v.variable); value != "" {
 			if err := stepRules[v.option].set(s, value); err != nil {
@@ -167,19 +176,22 @@ func (s *Step) check(getenv func(string) string, jobCPUs int) error {
 	return nil
 }
 
-// CPUCount returns how many of the job's CPUs the step gets. As in Slurm, the default is all of them. A step that asks
-// for more gets all too, because a job may be submitted with fewer CPUs than its script names.
-func (s *Step) CPUCount(jobCPUs int) int {
+// CPUCount returns how many of the job's CPUs a step with so many cards gets. As in Slurm, the default is all of them.
+// A step that asks for more gets all too, because a job may be submitted with fewer CPUs than its script names.
+func (s *Step) CPUCount(jobCPUs, cards int) int {
 	if !s.isExact() {
 		return jobCPUs
 	}
-	return min(int(max(s.CPUs, 1)), jobCPUs)
+	return min(cmp.Or(int(s.CPUs), int(s.CPUsPerGPU)*cards, 1), jobCPUs)
 }
 
-func (s *Step) isExact() bool { return s.exact || s.exclusive || s.CPUs > 0 }
+func (s *Step) isExact() bool { return s.exact || s.exclusive || s.CPUs > 0 || s.CPUsPerGPU > 0 }
 
 // SharesCPUs reports whether the step neither waits for its CPUs nor keeps other steps from them.
 func (s *Step) SharesCPUs() bool { return s.overlap || (s.overcommit && s.isExact()) }
+
+// SharesCards is like SharesCPUs, for GPUs.
+func (s *Step) SharesCards() bool { return s.overlap }
 
 // Variables returns the environment of the step with this number, which has cpus CPUs. caller is the environment of
 // srun. Both have the form NAME=VALUE; of two values of a variable, the later counts.

@@ -8,6 +8,7 @@ import (
 
 func FuzzStepFitsItsJobOrIsRefused(f *testing.F) {
 	f.Add("-ulK1 -n1 -c 9 --export=A,B='x,y' -o %3j.%s\\ -e%t -D d -t 1-2 -- -a b")
+	f.Add("--gres=gpu:a100 -G2 --gpus-per-task=t4:1 --cpus-per-gpu=3 a")
 	f.Add("--overlap --in none --=x - a")
 	f.Fuzz(func(t *testing.T, line string) {
 		const jobCPUs = 4
@@ -21,7 +22,7 @@ func FuzzStepFitsItsJobOrIsRefused(f *testing.F) {
 
 		step.Files(getenv, 0)
 		step.Variables([]string{"A=a"}, 0, 1)
-		if cpus := step.CPUCount(jobCPUs); cpus < 1 || cpus > jobCPUs {
+		if cpus := step.CPUCount(jobCPUs, step.CardCount(2)); cpus < 1 || cpus > jobCPUs {
 			t.Errorf("the step has %d of %d CPUs", cpus, jobCPUs)
 		}
 		if n := len(step.Command); n == 0 || !slices.Equal(step.Command, args[len(args)-n:]) {

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"dfs/sched/gpu"
 )
 
 // Variables of Slurm that more than one package names.
@@ -44,8 +46,12 @@ func DescribeArray(indexes []uint64, list string) []string {
 var variablesByOption = map[string]string{
 	"account":           "SLURM_JOB_ACCOUNT",
 	"clusters":          "SLURM_CLUSTER_NAME",
+	"cpus-per-gpu":      "SLURM_CPUS_PER_GPU",
 	"dependency":        "SLURM_JOB_DEPENDENCY",
 	"export":            "SLURM_EXPORT_ENV",
+	"gpus":              "SLURM_GPUS",
+	"gpus-per-node":     "SLURM_GPUS_PER_NODE",
+	"gpus-per-task":     "SLURM_GPUS_PER_TASK",
 	"ntasks-per-core":   "SLURM_NTASKS_PER_CORE",
 	"ntasks-per-node":   "SLURM_NTASKS_PER_NODE",
 	"ntasks-per-socket": "SLURM_NTASKS_PER_SOCKET",
@@ -89,6 +95,9 @@ func (s *Script) Variables(job Job) (variables []string) {
 		values["SLURM_NTASKS"] = fmt.Sprint(tasks)
 		values["SLURM_NPROCS"] = fmt.Sprint(tasks)
 		values["SLURM_TASKS_PER_NODE"] = fmt.Sprint(max(tasks, job.TasksPerNode))
+	}
+	if job.MemoryPerGPU > 0 {
+		values["SLURM_MEM_PER_GPU"] = fmt.Sprint(job.MemoryPerGPU >> 20)
 	}
 	if job.PerCPU {
 		values["SLURM_MEM_PER_CPU"] = fmt.Sprint(job.Memory >> 20)
@@ -136,6 +145,7 @@ type Attempt struct {
 	CPUs       uint64
 	Memory     int64 // bytes; 0: the job has not asked for a size per node
 	Restarts   uint64
+	Cards      gpu.Set
 }
 
 // Variables returns the variables of a job on one node, as NAME=VALUE. Those of Script.Variables overrule them.
@@ -170,5 +180,5 @@ func (a Attempt) Variables() []string {
 	if a.Restarts > 0 {
 		variables = append(variables, fmt.Sprint("SLURM_RESTART_COUNT=", a.Restarts))
 	}
-	return variables
+	return append(variables, cardVariables("SLURM_JOB_GPUS", a.Cards)...)
 }

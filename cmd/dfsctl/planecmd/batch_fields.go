@@ -42,7 +42,7 @@ var batchFields = map[string]taskFieldParser{
 	"function": {expectedForm: wantText}, "runtime": {expectedForm: wantText}, "dir": {expectedForm: wantText},
 	"mount": {expectedForm: wantText},
 	"out":   {expectedForm: wantText}, "key": {expectedForm: wantText}, "owner": {expectedForm: wantText},
-	"peer": {expectedForm: wantText}, "log": {expectedForm: wantText},
+	"peer": {expectedForm: wantText}, "log": {expectedForm: wantText}, "gpu_type": {expectedForm: wantText},
 
 	"args":    {parse: parseRawJSON, expectedForm: "a JSON array, such as [5]"},
 	"command": {expectedForm: `an array of texts, such as ["echo", "hello"]`},
@@ -75,6 +75,7 @@ var batchFields = map[string]taskFieldParser{
 	"grace_ns":    {expectedForm: wantNanos},
 
 	"cpus":   {parse: returningAny(parseCPUs), expectedForm: wantWhole + " from 1 on"},
+	"gpus":   {parse: parseRawJSON, expectedForm: wantWhole + "; the type has the field gpu_type"},
 	"memory": {parse: returningAny(human.ParseSize), expectedForm: wantSize},
 	"output": {parse: returningAny(human.ParseSize), expectedForm: wantSize},
 	"claim": {
@@ -171,6 +172,7 @@ func parseBatchTask(object json.RawMessage) (d *taskDraft, err error) {
 		if err != nil || !acceptsField(f.requestField, request[f.requestField]) {
 			return nil, fmt.Errorf("the field %s is %s: write %s", name, excerpt(fields[name]), f.expectedForm)
 		}
+		d.hasGPUCount = d.hasGPUCount || lower == "gpus"
 		if lower == "memory" {
 			d.isMemoryBare = lacksUnit(strings.Trim(string(fields[name]), `"`))
 		}

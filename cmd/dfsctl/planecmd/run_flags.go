@@ -62,6 +62,8 @@ func (f *taskFlags) register(c *cobra.Command) {
 	f.addTextFlag(flags, "cpus", "",
 		"CPUs on one machine; sets DFS_CPUS and, if given, OMP_NUM_THREADS (default: 1)",
 		parseInto(&req.CPUs, parseCPUs))
+	f.addTextFlag(flags, "gpus", "", "NVIDIA cards on one machine, such as 1 or a100:2; implies --no-sandbox",
+		f.parseGPUs)
 	f.addTextFlag(flags, "memory", "", "memory to reserve and limit, such as 2G (default: 512M, not reserved)",
 		func(text string) (err error) {
 			f.isMemoryBare = lacksUnit(text)

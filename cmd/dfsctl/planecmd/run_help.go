@@ -6,7 +6,7 @@ import "dfs/cmd/internal/cli"
 var runFlagGroups = []cli.FlagGroup{
 	{Title: "Program", Names: "name env runtime function args network no-sandbox sandbox confidential"},
 	{Title: "Input and output", Names: "detach stdin terminal input out log"},
-	{Title: "Limits", Names: "cpus memory timeout cpu output grace claim"},
+	{Title: "Limits", Names: "cpus gpus memory timeout cpu output grace claim"},
 	{Title: "Scheduling", Names: "peer priority estimate after after-batch"},
 	{Title: "Retries and caching", Names: "retries at-most-once key cached"},
 	{Title: "Batches", Names: "each array jobs max-args numbers dry-run"},
@@ -23,7 +23,7 @@ A script without a #! line runs with python3, or with bash if its name ends in .
 file, or any script with --runtime starlark, runs as Starlark.
 
 dfs obeys the #SBATCH lines of a Slurm script unless flags override them, and refuses lines that it cannot obey, such
-as requests for GPUs or several nodes. The script gets Slurm's variables and an srun for single-task steps, as does a
+as requests for several nodes. The script gets Slurm's variables and an srun for single-task steps, as does a
 .slurm or .sbatch file without such lines.
 
 --no-sandbox runs a command or script as an ordinary process of your user, on a machine with the setting task-sandbox

@@ -12,6 +12,7 @@ import (
 // chooseMode decides whether a task runs outside the sandbox. It comes after all that selects the peer.
 func (b *requestBuilder) chooseMode(d *taskDraft) error {
 	req := &d.req
+	req.NoSandbox = req.NoSandbox || req.GPUs > 0
 	switch {
 	case req.NoSandbox && d.keepsSandbox:
 		return runError(cli.Hint(refusal("a task with --sandbox can have neither --no-sandbox nor GPUs"),

@@ -28,6 +28,7 @@ type taskDraft struct {
 	line         int  // in the batch file; 0: flags describe the task
 	isTemplate   bool // of --each: the placeholders are replaced later, for each task
 	isMemoryBare bool // the memory was written without a unit
+	hasGPUCount  bool // the submitter has given it, perhaps as 0
 
 	keepsSandbox bool // --sandbox
 

@@ -103,6 +103,7 @@ func (b *requestBuilder) obeySlurmScript(d *taskDraft) (err error) {
 	if s.word >= 0 { // the job is not named after its interpreter
 		req.Label = cmp.Or(req.Label, filepath.Base(s.file))
 	}
+	s.reserveGPUs(d)
 	req.Env = slices.Concat(s.Variables(s.Job), s.reserveCPUs(req), s.Export, req.Env) // the last value counts
 	req.Memory = cmp.Or(req.Memory, s.Memory)
 	if s.PerCPU {
@@ -146,7 +147,8 @@ func (b *requestBuilder) overruledOptions(d *taskDraft) (names []string) {
 	}
 
 	overrule(req.Array != nil, "array")
-	overrule(req.Memory > 0, "mem", "mem-per-cpu")
+	overrule(req.Memory > 0, "mem", "mem-per-cpu", "mem-per-gpu")
+	overrule(d.hasGPUCount, slurm.GPUCountOptions...)
 	overrule(req.Timeout > 0 || hasFlag("timeout"), "time")
 	overrule(req.Label != "", "job-name")
 	overrule(req.Dir != "" || d.paths.workDir != "", "chdir")

@@ -77,6 +77,9 @@ func (x *SubcommandFactory) taskInfoCmd() *cobra.Command {
 		if t.CPUs > 0 {
 			fmt.Fprintf(w, "cpus\t%d\n", t.CPUs)
 		}
+		if t.GPUs > 0 {
+			fmt.Fprintf(w, "gpus\t%s\n", formatGPUs(t))
+		}
 		if t.MemoryLimit > 0 {
 			fmt.Fprintf(w, "memory\t%s\n", human.FormatLimit(t.MemoryLimit))
 		}

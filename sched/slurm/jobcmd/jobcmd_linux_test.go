@@ -14,6 +14,7 @@ import (
 	"testing/iotest"
 	"time"
 
+	"dfs/sched/gpu"
 	"dfs/sched/slurm"
 )
 
@@ -42,6 +43,9 @@ func runJobWith(t *testing.T, binary, text string) string {
 
 	bin := t.TempDir()
 	job := Job{CPUs: int(cpus), StateDir: filepath.Join(bin, "the state"), AbortFile: filepath.Join(bin, "abort")}
+	if count := options.GPURequest().Count; count > 0 {
+		job.Cards = new(gpu.Set(0b1101010).First(int(count))) // 1, 3, 5 and 6
+	}
 	for _, name := range slurm.Commands {
 		must(t, os.WriteFile(filepath.Join(bin, name), job.Script(binary, name), 0o700))
 	}
@@ -119,6 +123,32 @@ func TestAsManyStepsRunAsTheCPUsAllow(t *testing.T) {
 	}
 }
 
+func TestStepsDivideTheCardsOfTheirJob(t *testing.T) {
+	const script = `#SBATCH -n 4 %s
+		for i in 1 2 3; do
+			mkfifo $i
+			srun -n1 %s sh -c 'echo "[${CUDA_VISIBLE_DEVICES-unset}]"; exec sleep 1000' >$i 2>&1 &
+			head -n 1 $i | sed 's/.*waits.*/waits/' >>lines
+		done
+		kill -KILL $(jobs -p); xargs <lines`
+
+	for _, c := range []struct{ job, step, want string }{
+		{"-G2", "--exact", "[1,3] waits waits"},
+		{"-G2", "--exact --gres=gpu:1", "[1] [3] waits"},
+		{"-G4", "--exact -G2 --export=NONE", "[1,3] [5,6] waits"},
+		{"-G2", "--exact --overcommit -G1 --export=CUDA_VISIBLE_DEVICES=0", "[1] [3] waits"},
+		{"-G4", "--gpus-per-task=1 --cpus-per-gpu=2", "[1] [3] waits"},
+		{"--gpus-per-task=1", "--exact", "[1] [3] [5]"},
+		{"-G2", "--exact --gres=none", "[] [] []"},
+		{"-G2", "--overlap", "[1,3] [1,3] [1,3]"},
+		{"-G0", "--exact", "[unset] [unset] [unset]"},
+	} {
+		if got := runJob(t, fmt.Sprintf(script, c.job, c.step)); got != c.want {
+			t.Errorf("srun %s in a job with %s: got %s, want %s", c.step, c.job, got, c.want)
+		}
+	}
+}
+
 func TestSignalCancelsAWaitingStepAndTheNextOneRuns(t *testing.T) {
 	got := runJob(t, `#SBATCH -n 1
 		mkfifo started stop first second
@@ -141,8 +171,8 @@ func TestUnsupportedCallsAbortTheJob(t *testing.T) {
 		"srun true":                           "srun: this step has 2 tasks",
 		"srun -n1":                            "srun: no command given",
 		"srun -n1 --pty bash":                 `srun: dfs cannot obey "--pty"`,
-		"srun -n1 --gpus=1 true":              `srun: dfs cannot obey "--gpus=1"`,
-		"srun -n1 --gres=gpu:1 true":          "srun: --gres=gpu:1: dfs cannot obey",
+		"srun -n1 --gpus=1 true":              "srun: this step needs more GPUs (1) than its job has (0)",
+		"srun -n1 --gres=mps:1 true":          "srun: --gres=mps:1: the only generic resource",
 		"srun -n1 -N2 true":                   "srun: --nodes=2: a job runs on one node",
 		"srun -n1 -w other true":              "srun: a step runs on the node of its job",
 		"srun -n1 --jobid=1 true":             "srun: a step runs in the job that calls it",
@@ -220,6 +250,10 @@ func TestStepsFollowTheOptionsOfTheirJob(t *testing.T) {
 			"srun: output is lost: write /dev/full: no space left on device\n1"},
 		{"-n 1", "srun -c 8 printenv SLURM_CPUS_PER_TASK", "1"},
 		{"-n 1", "scontrol show job; echo $?", "scontrol: dfs supports only \"scontrol show hostnames [LIST]\"\n1"},
+
+		{"-G2", "srun -G1 sh -c 'echo $SLURM_STEP_GPUS $SLURM_GPUS_ON_NODE $CUDA_DEVICE_ORDER'", "1 1 PCI_BUS_ID"},
+		{"-G1 -n2", "srun -n1 --exact srun --exact true",
+			"srun: this step would wait forever for the GPUs of the step that calls it; add --overlap"},
 
 		{"-m plane=4", "echo $SLURM_DISTRIBUTION $SLURM_DIST_PLANESIZE", "plane 4"},
 		{"--mem-bind=v,map_mem:0,1,prefer", "env | grep ^SBATCH_MEM_BIND_ | sort | cut -d= -f2",

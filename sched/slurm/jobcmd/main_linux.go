@@ -9,18 +9,22 @@ import (
 	"strings"
 	"time"
 
+	"dfs/sched/gpu"
 	"dfs/sched/slurm"
 )
 
 // init turns this binary into a command, if it was started as one. That happens before main, so that most of the
 // binary's packages are not initialised. Their time and memory would count against the job, once for each step.
 func init() {
-	if len(os.Args) < 6 || os.Args[1] != entry {
+	if len(os.Args) < 7 || os.Args[1] != entry {
 		return
 	}
 	cpus, _ := strconv.Atoi(os.Args[2]) // Job.Script has written it
-	job := Job{CPUs: cpus, StateDir: os.Args[3], AbortFile: os.Args[4]}
-	os.Exit(job.run(os.Args[5], os.Args[6:]))
+	job := Job{CPUs: cpus, StateDir: os.Args[4], AbortFile: os.Args[5]}
+	if cards, err := strconv.ParseUint(os.Args[3], 10, 64); err == nil {
+		job.Cards = new(gpu.Set(cards))
+	}
+	os.Exit(job.run(os.Args[6], os.Args[7:]))
 }
 
 // run runs a command, and returns its exit code.

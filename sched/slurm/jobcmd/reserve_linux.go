@@ -20,11 +20,14 @@ type demand struct {
 	count, total int    // the units for the step, and those of the job
 }
 
-// reservation has the files in which a step holds its locks.
-type reservation []*os.File
+// reservation has the locks of a step.
+type reservation struct {
+	files []*os.File
+	units map[string][]int // by resource
+}
 
 func (r reservation) release() {
-	for _, f := range r {
+	for _, f := range r.files {
 		f.Close()
 	}
 }
@@ -45,7 +48,7 @@ func (j Job) reserve(demands []demand, onWait func()) (reservation, error) {
 
 	queue, err := j.lockFile(fmt.Sprint("queue", demands))
 	if err != nil {
-		return nil, err
+		return reservation{}, err
 	}
 	defer queue.Close()
 
@@ -63,40 +66,40 @@ var errBusy = errors.New("other steps hold the resources")
 func (j Job) tryReserve(demands []demand) (held reservation, err error) {
 	mutex, err := j.lockFile("mutex") // otherwise two steps could each take a part, and both give up
 	if err != nil {
-		return nil, err
+		return reservation{}, err
 	}
 	defer mutex.Close()
 
+	held.units = map[string][]int{}
 	for _, d := range demands {
 		f, err := j.openFile(d.resource, 0)
 		if err == nil {
-			held = append(held, f)
-			err = lockUnits(f, d)
+			held.files = append(held.files, f)
+			held.units[d.resource], err = lockUnits(f, d)
 		}
 		if err != nil {
 			held.release()
-			return nil, err
+			return reservation{}, err
 		}
 	}
 	return held, nil
 }
 
-// lockUnits locks the first free units of a resource.
-func lockUnits(f *os.File, d demand) error {
-	missing := d.count
-	for unit := 0; missing > 0; unit++ {
-		if d.total-unit < missing {
-			return errBusy
+// lockUnits locks the first free units of a resource, and returns their numbers.
+func lockUnits(f *os.File, d demand) (units []int, err error) {
+	for unit := 0; len(units) < d.count; unit++ {
+		if d.total-unit < d.count-len(units) {
+			return nil, errBusy
 		}
 
 		err := unix.FcntlFlock(f.Fd(), unix.F_SETLK, &unix.Flock_t{Type: unix.F_WRLCK, Start: int64(unit), Len: 1})
 		if err == nil {
-			missing--
+			units = append(units, unit)
 		} else if err != unix.EAGAIN && err != unix.EACCES {
-			return err
+			return nil, err
 		}
 	}
-	return nil
+	return units, nil
 }
 
 // nextStepID returns 0 for the first step of the job, 1 for the second, and so on.
