@@ -125,9 +125,19 @@ func TestMachineAdmitsOnlyTrustedPeersAndItsOwnGroup(t *testing.T) {
 	desk.run(outside+"--confidential -- true", 125, "peer-2: it requires the sandbox")
 	server.as(3002).run("dfsctl task wait $("+outside+"--detach --confidential -- true 2>/dev/null)", 126, "UID 3002")
 
+	scratch := desk.programs // every user can reach it, and only root can write to it
+	wantConfig(t, server.peer, 0, "", "set", "--wait", "task-scratch", scratch)
+	server.run(outside+"-- printenv TMPDIR", 0, scratch+"/")
+
 	checkRetriesNeedTrust(server, desk, stranger)
 	checkInputNeedsTrust(t, desk, stranger)
 	checkChildrenInheritTheMode(t, server, desk)
+
+	desk.peer.Terminate()
+	desk.peer.Mount += "-elsewhere"
+	desk.peer.Up("--mount", desk.peer.Mount)
+	desk.peer.WaitReady()
+	desk.await(outside+"-- true", "peer-1: it does not mount the drive at "+desk.peer.Mount)
 }
 
 func checkRetriesNeedTrust(server, desk, stranger labUser) {

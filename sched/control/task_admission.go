@@ -138,7 +138,15 @@ func (c *languageChooser) checkAdmitted(ctx context.Context, req TaskAsk, spec p
 
 	err := fault.New("task submit", fault.Refused, "no machine admits this task outside the sandbox. %s",
 		strings.Join(refusals[:min(len(refusals), unfitReasonsMax)], ". "))
+	if slices.ContainsFunc(c.records, lacksRecord) {
+		return fault.Advise(err, "ask a machine's admin to allow it; all members need the newest dfs: dfsctl status")
+	}
 	return fault.Advise(err, "ask a machine's admin to allow it; with --detach, the task waits for that")
+}
+
+// lacksRecord reports whether a member runs tasks without a record, as all do below level.Level28.
+func lacksRecord(member plane.Report) bool {
+	return member.Record.IsZero() && member.Runtimes&^plane.Unmounted != 0
 }
 
 // refusalsOfAll returns nil if a member admits the task. Otherwise it returns each reason once, behind the names of the

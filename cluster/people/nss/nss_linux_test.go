@@ -49,6 +49,16 @@ func TestLookupFindsNamesKnownOnlyToGetent(t *testing.T) {
 		t.Errorf("70002 is %v: %v", g, err)
 	}
 
+	for _, group := range []string{"choir", "70002", "70001"} {
+		if got := Members(group); !slices.Equal(got, []Member{{"dora", 70001}}) {
+			t.Errorf("the members of %s are %v", group, got)
+		}
+	}
+	for _, group := range []string{"", "absent", "--help"} {
+		if got := Members(group); got != nil {
+			t.Errorf("the members of %q are %v", group, got)
+		}
+	}
 	for _, name := range []string{"", "0", "+0", " 0", "-0", "--help", "absent"} {
 		u, _ := Lookup(name)
 		if g, _ := LookupGroup(name); u != nil || g != nil {

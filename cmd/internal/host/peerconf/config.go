@@ -264,28 +264,27 @@ var settings = []settingDef{
 		defaultText: "required",
 		syntax:      human.Keyword,
 		set:         setTaskSandbox,
-		usage: "required, or optional to allow --no-sandbox; that equals a login here, and whoever runs a " +
-			"trusted peer can submit as any UID",
+		usage:       "optional allows --no-sandbox, which equals a login here",
 	},
 	{
 		name:   "task-trust",
 		isList: true,
 		syntax: human.TextOrOff,
 		set:    setTaskTrust,
-		usage:  "peers besides admins whose tasks may leave the sandbox here, or all; each can submit as any UID",
+		usage:  "peers trusted like admins to use --no-sandbox as any UID, or all",
 	},
 	{
 		name:        "task-scratch",
 		defaultText: defaultTaskScratch,
 		set:         setTaskScratch,
-		usage:       "local directory for the TMPDIR of tasks outside the sandbox",
+		usage:       "directory for TMPDIR with --no-sandbox",
 	},
 	{
 		name:        "task-gpus",
 		defaultText: "all",
 		syntax:      human.Keyword,
 		set:         setTaskGPUs,
-		usage:       "NVIDIA cards for tasks: all, none, or indexes such as 0,2-3",
+		usage:       "offered GPUs: all, none, or indexes",
 	},
 	{
 		name:     "allow-other",
