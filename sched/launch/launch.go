@@ -130,6 +130,7 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 	job.Path = scriptPath(job.ProgramEnvironment, options.Script)
 	job.WatchStdin = options.WatchStdin
 	job.MayLoseFiles = mayLoseFiles(&task)
+	job.MayLeaveSandbox = options.As != nil && !task.TrustCache && !control.IsFromProtocol(&task)
 	job.Reusable = len(task.Same) > 0
 	if job.Limits.CPU >= control.Unlimited {
 		job.Limits.Steps = math.MaxUint64 // without a limit on CPU time, do not limit the interpreter's steps either

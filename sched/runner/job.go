@@ -65,6 +65,8 @@ type Job struct {
 	NoSandbox bool
 	Cards     *gpu.Set // the GPUs that srun divides among steps; nil: the machine offers none
 
+	MayLeaveSandbox bool // its submitter could ask for NoSandbox, so a note may suggest that
+
 	WatchStdin   bool // without Stdin, the program gets an empty file in place of /dev/null; see Outcome.ReadStdin
 	Slurm        bool // a native program finds srun; see Outcome.Aborted
 	MayLoseFiles bool // files that end with the sandbox get a note, and do not make the attempt fail

@@ -154,6 +154,7 @@ func (r *Runner) runNative(p *Process) Outcome {
 		explainLimits(&out, &spec, exit, string(p.lastOutput))
 	}
 
+	p.noteSandboxRefusal(out)
 	p.noteKilledProcesses(exit)
 	p.lost = lostFiles{inHome: exit.LostInHome, inDir: exit.LostInDir}
 
