@@ -118,7 +118,7 @@ func TestTaskOutsideTheSandboxHasLogOutputDirectoryAndSrun(t *testing.T) {
 	harness.Parallel(t)
 	user, scratch := startOpenMachine(t)
 
-	user.run(`cd lab; dfsctl run --no-sandbox --log log --out out -- sh -c 'echo $TMPDIR; id -u >$DFS_OUT/uid' >/dev/null
+	user.run(`cd lab; dfsctl run --no-sandbox --log log --out out -- sh -c 'echo $TMPDIR; id -u >$DFS_OUT/uid'
 		echo $(cat out/uid) $(stat -c %u log out out/uid) $(cat log)`, 0, "1 1 1 1 "+scratch+"/dfs-task-")
 	user.run(`cd lab; printf '#!/bin/bash\n#SBATCH -n 1\nsrun -l ls -d /var/log\n' >job.sh; dfsctl run job.sh`,
 		0, "0: /var/log")

@@ -12,7 +12,7 @@ import (
 // scratchDirs are these two directories of a sandbox. They are nil if it has not started.
 type scratchDirs struct {
 	home, work *os.File
-	user       *Identity           // can change the files of the machine in them, so they are read with its rights; may be nil
+	user       *Identity           // with whose rights they are read; nil: those of the runner
 	onAbort    func(reason string) // see Spec.OnAbort
 }
 
