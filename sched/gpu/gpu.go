@@ -151,7 +151,9 @@ func Matches(cardType, name string) bool {
 	return !slices.ContainsFunc(words(cardType), isMissing)
 }
 
-func words(text string) []string { return strings.FieldsFunc(strings.Map(frozen.Fold, text), isSeparator) }
+func words(text string) []string {
+	return strings.FieldsFunc(strings.Map(frozen.Fold, text), isSeparator)
+}
 
 func isSeparator(c rune) bool {
 	return (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9')
