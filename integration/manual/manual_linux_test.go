@@ -109,6 +109,9 @@ func TestNamesOnPagesExist(t *testing.T) {
 		if fspath.IsWithin(f.Dir, "integration") || !f.Test {
 			source.Write(f.Source)
 		}
+		if f.Dir == "sched/slurm" && !f.Test {
+			names.addSlurmOptions(f.Source)
+		}
 	}
 
 	makefile, err := os.ReadFile(filepath.Join(repoRoot(t), "Makefile"))

@@ -42,6 +42,13 @@ func (n cliNames) add(c command) {
 	}
 }
 
+// addSlurmOptions adds the options of #SBATCH and srun, which are the keys of tables in the given source.
+func (n cliNames) addSlurmOptions(source []byte) {
+	for _, m := range regexp.MustCompile(`(?m)^\t"([a-z-]+)": `).FindAllSubmatch(source, -1) {
+		n.flags[string(m[1])] = true
+	}
+}
+
 var (
 	commandPattern    = regexp.MustCompile(`(?:^|[\s(;&|])(?:\S*/)?(dfsd|dfsctl|dfsplane)(?: (.*)|$)`)
 	longFlagPattern   = regexp.MustCompile(`(?:^|[\s(\[])--([a-z][a-z0-9-]*)`)
