@@ -1,13 +1,15 @@
 package jail
 
 import (
-	"bytes"
+	"context"
 	"math/bits"
+	"net"
 	"net/netip"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -48,23 +50,38 @@ func (s *Spec) hostsFile() []byte {
 		systemHosts, _ = os.ReadFile("/etc/hosts") // otherwise these names are the only ones
 	}
 
-	// In the machine's network, the machine's own entry is the better one: services may listen only at that address.
+	// In the machine's network, the machine's own address is the better one: services may listen only there.
 	line := hostAddress.String() + " " + s.Hostname
-	keepsEntry := (s.Network || s.PeerName == "localhost") && listsHost(systemHosts, s.PeerName)
-	if s.PeerName != "" && !keepsEntry && !strings.ContainsAny(s.PeerName, " \t\n#") {
+	isUsable := s.PeerName != "" && s.PeerName != "localhost" && !strings.ContainsAny(s.PeerName, " \t\n#")
+	if isUsable && !(s.Network && machineResolves(s.PeerName)) {
 		line += " " + s.PeerName
 	}
 	return append([]byte(line+"\n"), systemHosts...)
 }
 
-// listsHost reports whether the text of a hosts file has an address for name.
-func listsHost(hosts []byte, name string) bool {
-	wanted := []byte(name)
-	for line := range bytes.Lines(hosts) {
-		line, _, _ = bytes.Cut(line, []byte("#"))
-		if bytes.Contains(line, wanted) && slices.Contains(strings.Fields(string(line)), name) {
-			return true
-		}
+// lookupHost uses only the hosts file and DNS, because other sources may not work in a sandbox. Tests replace it.
+var lookupHost = (&net.Resolver{PreferGo: true}).LookupHost
+
+// hostLookup says whether this machine found an address for a name.
+type hostLookup struct {
+	name    string
+	isFound bool
+	at      time.Time
+}
+
+// lastHostLookup spares most tasks the wait for DNS. One entry is enough, because a runner has one peer.
+var lastHostLookup atomic.Pointer[hostLookup]
+
+// machineResolves reports whether this machine has an address for name, in its hosts file or in DNS.
+func machineResolves(name string) bool {
+	const maxAge, timeout = time.Minute, time.Second
+	if last := lastHostLookup.Load(); last != nil && last.name == name && time.Since(last.at) < maxAge {
+		return last.isFound
 	}
-	return false
+
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	_, err := lookupHost(ctx, name)
+	lastHostLookup.Store(&hostLookup{name: name, isFound: err == nil, at: time.Now()})
+	return err == nil
 }
