@@ -110,11 +110,27 @@ func removeTree(top string) error {
 		return nil
 	}
 
-	_ = filepath.WalkDir(top, func(name string, e fs.DirEntry, err error) error {
-		if err == nil && e.IsDir() {
-			_ = os.Chmod(name, 0o700)
+	if info, err := os.Lstat(top); err == nil && info.IsDir() && os.Chmod(top, 0o700) == nil {
+		if dir, err := os.OpenRoot(top); err == nil {
+			unlockSubdirs(dir)
 		}
-		return nil
-	})
+	}
 	return os.RemoveAll(top)
+}
+
+// unlockSubdirs makes the directories below dir writable as far as it can, and closes dir. It passes only single names
+// to the kernel, because whole paths may be too long.
+func unlockSubdirs(dir *os.Root) {
+	defer dir.Close()
+	entries, _ := fs.ReadDir(dir.FS(), ".")
+	for _, entry := range entries {
+		if !entry.IsDir() {
+			continue
+		}
+
+		_ = dir.Chmod(entry.Name(), 0o700)
+		if subdir, err := dir.OpenRoot(entry.Name()); err == nil {
+			unlockSubdirs(subdir)
+		}
+	}
 }

@@ -50,8 +50,9 @@ func findScratch(scratch string, isForOthers bool) (string, error) {
 	}
 
 	var mount unix.Statfs_t
-	if unix.Statfs(dir, &mount) == nil && mount.Flags&unix.ST_NOEXEC != 0 {
-		return "", unusable("it is mounted with noexec")
+	_ = unix.Statfs(dir, &mount) // after an error, the attempt finds out
+	if err := checkScratchMount(mount, isForOthers); err != nil {
+		return "", unusable(err)
 	}
 
 	for name := dir; isForOthers; name = filepath.Dir(name) {
@@ -71,6 +72,17 @@ func findScratch(scratch string, isForOthers bool) (string, error) {
 		}
 	}
 	return dir, nil
+}
+
+// checkScratchMount refuses FUSE for other users, because root on any peer can replace the directories of the drive.
+func checkScratchMount(mount unix.Statfs_t, isForOthers bool) error {
+	switch {
+	case mount.Flags&unix.ST_NOEXEC != 0:
+		return errors.New("it is mounted with noexec")
+	case isForOthers && mount.Type == unix.FUSE_SUPER_MAGIC:
+		return errors.New("it is on the drive or another FUSE file system; choose a directory on a local disk")
+	}
+	return nil
 }
 
 // attemptRecord lists the things that a direct attempt leaves behind if its runner is killed. It is a file in

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"dfs/net/fault"
 	"dfs/net/testenv"
 	"dfs/sched/runner/jail"
@@ -135,6 +137,27 @@ func TestScratchThatUsersCanReplaceIsRefused(t *testing.T) {
 		if missing := r.NoSandboxMissing(false); (missing == "") != tc.isUsable {
 			t.Errorf("%+v: got %q", tc, missing)
 		}
+	}
+}
+
+func TestScratchOnFUSEIsRefusedForOtherUsers(t *testing.T) {
+	drive := unix.Statfs_t{Type: unix.FUSE_SUPER_MAGIC}
+	if checkScratchMount(drive, true) == nil {
+		t.Error("got no error for the tasks of other users")
+	}
+	must(t, checkScratchMount(drive, false))
+}
+
+func TestDeepReadOnlyDirectoryIsRemoved(t *testing.T) {
+	opts := directOptions(t)
+	const script = `cd "$TMPDIR"; name=$(printf %0200d 0)
+		for i in $(seq 25); do mkdir $name; cd -P $name; done
+		touch file; chmod 500 .`
+	if outcome := runJob(t, startRunner(t, opts), directJob("set -e; "+script)); outcome.ExitCode != 0 {
+		t.Fatalf("got %+v", outcome)
+	}
+	if left := leftovers(opts); len(left) > 0 {
+		t.Errorf("%v remain", left)
 	}
 }
 
