@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/net/cluster"
 )
@@ -115,7 +116,12 @@ func (w *Report) lacksForNoSandbox(t *Ready) string {
 
 // proposers answers AskProposers.
 func (v View) proposers() (reports []Report, err error) {
-	members, err := state.NewView(v.reader).Members()
+	facts := state.NewView(v.reader)
+	if format, err := facts.Level(); err != nil || format < level.Level28 {
+		return nil, err
+	}
+
+	members, err := facts.Members()
 	for _, m := range members {
 		if m.Role <= cluster.User {
 			proposer := Proposer{ID: m.ID, Name: m.Name, IsAdmin: m.Role == cluster.Admin}

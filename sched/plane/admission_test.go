@@ -1,9 +1,13 @@
 package plane
 
 import (
+	"crypto/ed25519"
 	"strings"
 	"testing"
 
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/net/cluster"
 	"dfs/net/fault"
 )
 
@@ -66,5 +70,21 @@ func TestLogRefusesContradictoryModes(t *testing.T) {
 	for _, spec := range []Spec{{GPUs: 1}, {NoSandbox: true, Same: []byte{1}}, {NoSandbox: true, GPUType: "a100"}} {
 		spec.Name, spec.Runtime, spec.Home, spec.Command = "true", "native", "a", []string{"true"}
 		f.requireRefused(fault.Invalid, &Submit{Tasks: []Spec{spec}})
+	}
+}
+
+// Otherwise a Slurm script would leave the sandbox by default, and the log would then refuse it.
+func TestNoMemberIsAProposerBelowTheLevel(t *testing.T) {
+	for format, want := range map[uint32]bool{level.Cooperation: false, level.Level28: true} {
+		f := newFixture(t)
+		key := make(ed25519.PublicKey, ed25519.PublicKeySize)
+		f.proposeBody(state.Encode(state.Genesis{First: cluster.Member{ID: cluster.IDOf(key), Key: key, Name: "a"}}))
+		f.raiseLevel(format)
+
+		reply, err := f.view().Answer(Ask{What: AskProposers})
+
+		if got := len(reply.Reports) > 0; err != nil || got != want {
+			t.Errorf("level %d: got %+v, %v; want proposers: %v", format, reply.Reports, err, want)
+		}
 	}
 }

@@ -32,7 +32,7 @@ const (
 	AskInput     // Name: a path on the drive; the daemon answers it, not a View
 	// Reports has the Runtimes of each member that may take tasks, also while it is away. The daemon answers it.
 	AskAbilities
-	AskProposers // Reports has the Proposer of each member that may submit tasks
+	AskProposers // Reports has the Proposer of each member that may submit tasks; below level.Level28 it is empty
 )
 
 const (
