@@ -91,15 +91,15 @@ func (c *languageChooser) loadRecords(ctx context.Context, fresh bool) error {
 		}
 	}
 
-	c.origin, err = c.ownOrigin(ctx)
+	c.origin, err = ownOrigin(ctx, c.log)
 	c.records = r.Reports
 	return err
 }
 
 // ownOrigin returns the Origin that the log will give to a task of this peer.
-func (s *taskSubmitter) ownOrigin(ctx context.Context) (plane.Origin, error) {
-	members, _, err := s.log.Ask(ctx, plane.Ask{What: plane.AskProposers}, false)
-	self := members.ProposerNamed(s.log.Self())
+func ownOrigin(ctx context.Context, log stateClient) (plane.Origin, error) {
+	members, _, err := log.Ask(ctx, plane.Ask{What: plane.AskProposers}, false)
+	self := members.ProposerNamed(log.Self())
 	return plane.Origin{Submitter: self, Restarter: self}, err
 }
 
@@ -125,7 +125,7 @@ func (c *languageChooser) checkAdmitted(ctx context.Context, req TaskAsk, spec p
 		if err := c.loadRecords(ctx, fresh); err != nil {
 			return err
 		}
-		if c.origin.Submitter.Name == "" { // the log refuses the task, and names the role
+		if c.origin.Submitter.Name == "" { // the log refuses the task, and names the role or the level
 			return nil
 		}
 
@@ -138,22 +138,40 @@ func (c *languageChooser) checkAdmitted(ctx context.Context, req TaskAsk, spec p
 
 	err := fault.New("task submit", fault.Refused, "no machine admits this task outside the sandbox. %s",
 		strings.Join(refusals[:min(len(refusals), unfitReasonsMax)], ". "))
-	if slices.ContainsFunc(c.records, lacksRecord) {
-		return fault.Advise(err, "ask a machine's admin to allow it; all members need the newest dfs: dfsctl status")
-	}
 	return fault.Advise(err, "ask a machine's admin to allow it; with --detach, the task waits for that")
 }
 
-// lacksRecord reports whether a member runs tasks without a record, as all do below level.Level28.
-func lacksRecord(member plane.Report) bool {
-	return member.Record.IsZero() && member.Runtimes&^plane.Unmounted != 0
+// checkMoveAdmitted refuses to move a task outside the sandbox to a peer that does not admit it. The move would end the
+// running attempt, and no other would start.
+func (t *taskHandler) checkMoveAdmitted(ctx context.Context, task plane.Task, peer string) error {
+	if !task.NoSandbox || task.State.Ended() {
+		return nil
+	}
+
+	members, err := t.log.askFresh(ctx, plane.Ask{What: plane.AskAbilities})
+	if err != nil {
+		return err
+	}
+	own, err := ownOrigin(ctx, t.log)
+	if err != nil || own.Restarter.Name == "" { // the log refuses the move, and names the role
+		return err
+	}
+
+	task.Origin.Restarter = own.Restarter
+	if refusals := refusalsOfAll(members.Reports, task.Ready(), peer, task.Private != ""); refusals != nil {
+		return fault.New("task move", fault.Refused, "%d runs outside the sandbox. %s", task.ID, refusals[0])
+	}
+	return nil
 }
 
 // refusalsOfAll returns nil if a member admits the task. Otherwise it returns each reason once, behind the names of the
 // members that give it. Members that lack the least come first.
 func refusalsOfAll(members []plane.Report, task plane.Ready, onlyPeer string, isConfidential bool) (lines []string) {
+	takesNoTasks := func(member plane.Report) bool { return member.Record.TakesNoTasks && !isConfidential }
 	distance := func(member plane.Report) int {
 		switch {
+		case takesNoTasks(member):
+			return 3
 		case assign.LacksCards(member, task) != "":
 			return 2
 		case !member.Record.SandboxOptional:
@@ -173,7 +191,7 @@ func refusalsOfAll(members []plane.Report, task plane.Ready, onlyPeer string, is
 		}
 
 		reason := cmp.Or(assign.LacksCards(member, task), member.Lacks(task))
-		if reason == "" && member.Record.TakesNoTasks && !isConfidential {
+		if takesNoTasks(member) {
 			reason = assign.TakesNoTasks
 		}
 		if reason == "" {

@@ -99,9 +99,9 @@ func (s *taskSubmitter) retryWithLimits(ctx context.Context, task *plane.Task, r
 // unfitAfterRetry returns Retried.Unfit.
 func (s *taskSubmitter) unfitAfterRetry(ctx context.Context, task plane.Task) string {
 	unfit := s.newUnfitTasks(ctx)
-	ownOrigin := unfit.origin
+	own := unfit.origin
 	unfit.origin = func() plane.Origin {
-		return plane.Origin{Submitter: task.Origin.Submitter, Restarter: ownOrigin().Restarter}
+		return plane.Origin{Submitter: task.Origin.Submitter, Restarter: own().Restarter}
 	}
 
 	asSubmitted := &plane.Submit{Owner: task.Owner, Tasks: []plane.Spec{task.Spec}}

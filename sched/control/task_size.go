@@ -66,7 +66,7 @@ type unfitTasks struct {
 
 func (s *taskSubmitter) newUnfitTasks(ctx context.Context) *unfitTasks {
 	origin := sync.OnceValue(func() plane.Origin {
-		own, _ := s.ownOrigin(ctx) // only a note depends on it
+		own, _ := ownOrigin(ctx, s.log) // only a note depends on it
 		return own
 	})
 	return &unfitTasks{origin: origin, unheard: sync.OnceValue(func() []plane.Report {

@@ -229,6 +229,9 @@ func (t *taskHandler) move(ctx context.Context, req TaskMove) (Done, error) {
 	}
 	task, err := t.find(ctx, req.ID)
 	if err == nil {
+		err = adviseTaskInfo(task.ID, t.checkMoveAdmitted(ctx, task, peer))
+	}
+	if err == nil {
 		_, err = t.log.propose(ctx, &plane.Move{ID: task.ID, Peer: peer})
 		err = adviseTaskInfo(task.ID, err)
 	}
