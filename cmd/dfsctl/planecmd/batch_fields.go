@@ -178,7 +178,7 @@ func parseBatchTask(object json.RawMessage) (d *taskDraft, err error) {
 		}
 	}
 
-	d.keepsSandbox = string(request["sandbox"]) == "true"
+	d.keepsSandbox = string(request["sandbox"]) == "true" || string(request["no_sandbox"]) == "false"
 	delete(request, "sandbox")
 
 	var t control.BatchTask

@@ -81,6 +81,10 @@ func (f *taskFlags) register(c *cobra.Command) {
 	flags.BoolVar(&req.Network, "network", false, "allow network access")
 	flags.BoolVar(&req.NoSandbox, "no-sandbox", false, "run as an ordinary process, on a machine that allows it")
 	flags.BoolVar(&f.keepsSandbox, "sandbox", false, "keep a Slurm script in the sandbox")
+	f.parsers = append(f.parsers, func() error {
+		f.keepsSandbox = f.keepsSandbox || (flags.Changed("no-sandbox") && !req.NoSandbox)
+		return nil
+	})
 	flags.StringVar(&req.Peer, "peer", "",
 		"run on this peer, waiting while it is offline")
 	flags.BoolVar(&req.Once, "at-most-once", false, "fail instead of restarting if the peer is lost")

@@ -30,7 +30,7 @@ type taskDraft struct {
 	isMemoryBare bool // the memory was written without a unit
 	hasGPUCount  bool // the submitter has given it, perhaps as 0
 
-	keepsSandbox bool // --sandbox
+	keepsSandbox bool // --sandbox, or --no-sandbox=false
 
 	hasPathTemplates bool // isTemplate, and paths have placeholders
 

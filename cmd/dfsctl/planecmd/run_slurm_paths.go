@@ -73,7 +73,7 @@ func (b *requestBuilder) setSubmitDir(d *taskDraft) error {
 	dir := pathInTask(here.Mount, here.Dir)
 
 	if here.Dir == "" {
-		b.note("the task cannot see the current directory, so its SLURM_SUBMIT_DIR does not exist")
+		b.note("the current directory is not on the drive, so the task may not find its SLURM_SUBMIT_DIR")
 		dir, _ = os.Getwd() // a cd then fails, where an empty name would lead to the home
 	}
 
