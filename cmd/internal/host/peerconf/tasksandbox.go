@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"dfs/cmd/internal/host/mounttab"
 	"dfs/net/fault"
 	"dfs/sched/gpu"
 	"dfs/sched/plane"
@@ -79,13 +80,17 @@ func setTaskGPUs(c *Config, text string) error {
 	return nil
 }
 
-// taskSandboxWarnings says why the settings admit no task.
+// taskSandboxWarnings names the settings that probably do not work as intended.
 func (c *Config) taskSandboxWarnings() (warnings []string) {
 	if c.NoSandbox.Optional && os.Getuid() == 0 && c.TaskGroup == "" {
 		warnings = append(warnings, "--task-sandbox optional has no effect: root's peer admits only its --task-group")
 	}
 	if c.NoSandbox.Trust != "" && !c.NoSandbox.Optional {
 		warnings = append(warnings, "--task-trust has no effect without --task-sandbox optional")
+	}
+	if scratch := c.NoSandbox.Scratch; c.Mount != "" && (scratch == c.Mount || mounttab.IsBelow(c.Mount, scratch)) {
+		warnings = append(warnings, "--task-scratch is on the drive, so temporary files are copied to other peers; "+
+			"choose a local disk")
 	}
 	return warnings
 }

@@ -26,3 +26,12 @@ func TestSettingsForTasksOutsideTheSandbox(t *testing.T) {
 		}
 	}
 }
+
+func TestScratchOnTheDriveGetsAWarning(t *testing.T) {
+	for scratch, want := range map[string]int{"": 0, "/dfs": 1, "/dfs/tmp": 1, "/dfs-tmp": 0} {
+		cfg := Config{Mount: "/dfs", NoSandbox: NoSandboxSettings{Scratch: scratch}}
+		if got := cfg.taskSandboxWarnings(); len(got) != want {
+			t.Errorf("%q: got %q, want %d warnings", scratch, got, want)
+		}
+	}
+}
