@@ -130,6 +130,7 @@ func TestMachineAdmitsOnlyTrustedPeersAndItsOwnGroup(t *testing.T) {
 	server.run(outside+"-- printenv TMPDIR", 0, scratch+"/")
 
 	checkRetriesNeedTrust(server, desk, stranger)
+	checkMovesNeedAdmission(server, desk)
 	checkInputNeedsTrust(t, desk, stranger)
 	checkChildrenInheritTheMode(t, server, desk)
 
@@ -151,6 +152,13 @@ func checkRetriesNeedTrust(server, desk, stranger labUser) {
 	foreign := stranger.run(outside+"--detach -- true 2>/dev/null", 0, "")
 	server.as(0).run("dfsctl task cancel "+foreign+"; dfsctl task retry "+foreign+"; dfsctl task why "+foreign, 0,
 		"does not trust peer-3")
+}
+
+func checkMovesNeedAdmission(server, desk labUser) {
+	id := desk.run(outside+"--detach -- sleep 600", 0, "")
+	desk.await("dfsctl task info "+id, "running")
+	server.as(0).run("dfsctl task move "+id+" peer-2", 4, "peer-2: it requires the sandbox")
+	desk.run("dfsctl task info "+id+"; dfsctl task cancel "+id, 0, "running")
 }
 
 func checkInputNeedsTrust(t *testing.T, desk, stranger labUser) {
@@ -213,6 +221,10 @@ func TestSlurmScriptLeavesTheSandboxIfThatCostsNoMachine(t *testing.T) {
 	wantConfig(t, desk.peer, 0, "", "set", "task-cpus", "0")
 	desk.await("dfsctl run job.sh", note)
 	wantRun("--sandbox", false, wantInside)
+	wantRun("--no-sandbox=false", false, wantInside)
+	desk.run(`echo '{"file": "job.sh", "no-sandbox": false}' | JAVA_HOME=/j dfsctl task batch --wait -; cat job.out`, 0,
+		wantInside)
+	desk.run("dfsctl run --confidential -- true", 125, "need the role admin")
 	wantRun("--env JAVA_HOME=/k", true, "java=/k lc=C")
 	desk.run("dfsctl run -- "+showMode, 0, "inside")
 	writeScript("--export=SECRET")

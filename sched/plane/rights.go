@@ -59,6 +59,12 @@ func Squash(op Op) {
 	}
 }
 
+// SubmitsConfidential reports whether op submits a confidential task. Only an admin may, because the log does not show
+// that the task's user is not root.
+func SubmitsConfidential(op Op) bool {
+	return slices.ContainsFunc(specsOf(op), func(s *Spec) bool { return s.Private != "" })
+}
+
 // specsOf returns the tasks that op submits.
 func specsOf(op Op) (specs []*Spec) {
 	add := func(s *Submit) {

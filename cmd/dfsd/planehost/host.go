@@ -278,6 +278,11 @@ func (p *SidecarBackend) Propose(ctx context.Context, op plane.Op) (plane.Result
 	}
 
 	if p.Roster.Role() != cluster.Admin {
+		if plane.SubmitsConfidential(op) {
+			return plane.Result{}, fault.Advise(fault.New("task submit", fault.Permission,
+				"confidential tasks need the role admin, and this machine has the role %s", p.Roster.Role()),
+				"the same command on an admin peer")
+		}
 		plane.Squash(op) // only an admin's tasks may run as root
 	}
 	if p.State.Machine.Level() < level.Level28 {
