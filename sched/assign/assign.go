@@ -41,6 +41,7 @@ type CandidatePeer struct {
 
 	attempts     []startedLoad    // the oldest first; nil without plane.RoomFacts
 	recordedRoom []plane.KeptRoom // of all peers
+	choices      []keeperChoice   // for the room and the cards that it keeps
 }
 
 // tasksPerSlot is the number of tasks that may share one CPU slot if the scheduling discipline has time slices, as
@@ -81,7 +82,7 @@ func Candidates(reply plane.Reply) (peers []CandidatePeer) {
 		peers[i].add(need, a.Terminal)
 		peers[i].takenCards |= a.Cards
 		if n < len(reply.Room.Starts) {
-			peers[i].attempts = append(peers[i].attempts, startedLoad{need, reply.Room.Starts[n]})
+			peers[i].attempts = append(peers[i].attempts, startedLoad{need, a.Cards, reply.Room.Starts[n]})
 		}
 	}
 
@@ -201,8 +202,7 @@ func Plan(
 		need := loadOf(t.Needs())
 		// In a busy cluster most tasks find no room. Check that first, because Refuses formats a reason.
 		accepts := func(p CandidatePeer) bool { return p.fits(need, p.running) && !p.Refuses(t) }
-		return len(UnmetClaims(t, freeResources)) == 0 &&
-			(slices.ContainsFunc(peers, accepts) || len(keeper.candidates(&t)) > 0 || keeper.cardKeeper(&t) != nil)
+		return len(UnmetClaims(t, freeResources)) == 0 && (slices.ContainsFunc(peers, accepts) || keeper.canKeep(&t))
 	}
 
 	queues := newFairQueues(tasks, memberTasks)

@@ -14,6 +14,8 @@ import (
 type keptCards struct {
 	cards gpu.Set
 	tasks []uint64
+
+	awaited gpu.Set // the cards, free or not, that suit an unbound task for which the peer collects cards
 }
 
 // MarkTaken tells c of cards that are in use, although the log lists no attempt for them.
@@ -33,8 +35,13 @@ func (c *CandidatePeer) freeCards(t *plane.Ready) gpu.Set {
 	return free &^ c.keptCards.cards
 }
 
+// missingCards returns how many more cards of c must become free for t.
+func (c *CandidatePeer) missingCards(t *plane.Ready) int {
+	return max(int(t.GPUs)-c.freeCards(t).Len(), 0)
+}
+
 func (c *CandidatePeer) hasCardsFor(t *plane.Ready) bool {
-	return t.GPUs == 0 || uint64(c.freeCards(t).Len()) >= t.GPUs
+	return t.GPUs == 0 || c.missingCards(t) == 0
 }
 
 // LacksCards says why a member has too few cards for t, by its record, or returns "".
@@ -91,20 +98,18 @@ func (c *CandidatePeer) keepCards(t *plane.Ready) {
 	}
 }
 
-// cardKeeper returns the peer that should collect cards for t, or nil. Otherwise tasks with one GPU would take each
-// card that becomes free. The peer with the most free cards keeps them, and so stays the choice until another has more.
-func (k *roomKeeper) cardKeeper(t *plane.Ready) (keeper *CandidatePeer) {
-	if t.GPUs < 2 || (k.keptCardsForAnyone && t.OnlyPeer == "") {
+// cardCandidates returns the peers that may collect cards for t. Otherwise tasks with one GPU would take each card that
+// becomes free. Kept cards stand idle, so t gets none while cards that suit it are collected for an earlier task.
+func (k *roomKeeper) cardCandidates(t *plane.Ready) (peers []*CandidatePeer) {
+	isBehind := func(p CandidatePeer) bool { return p.keptCards.awaited&p.matchingCards(t) != 0 }
+	if t.GPUs < 2 || (t.OnlyPeer == "" && slices.ContainsFunc(k.peers, isBehind)) {
 		return nil
 	}
 
-	most := 0
 	for i := range k.peers {
-		p := &k.peers[i]
-		if free := p.freeCards(t).Len(); free > most && p.FitsWhenEmpty(*t) {
-			keeper = p
-			most = free
+		if p := &k.peers[i]; p.FitsWhenEmpty(*t) {
+			peers = append(peers, p)
 		}
 	}
-	return keeper
+	return peers
 }

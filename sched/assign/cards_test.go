@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"dfs/sched/plane"
 )
@@ -76,5 +77,68 @@ func TestRefusalNamesCards(t *testing.T) {
 		if !slices.Equal(got, []string{want}) {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+// twoCardPeers has the peers a and b, each with two CPUs and two cards of its model. A task that started at the time
+// 100 has a card of a, and one that started at 990 has a card of b.
+func twoCardPeers(models ...string) plane.Reply {
+	reply := plane.Reply{
+		Attempts: []plane.Attempt{{Peer: "a", Cards: 1}, {Peer: "b", Cards: 1}},
+		Schedule: plane.Schedule{Discipline: "fcfs"},
+		Room:     plane.RoomFacts{Starts: []int64{100, 990}},
+	}
+	for i, name := range []string{"a", "b"} {
+		report := newCandidate(name, 0, 0).Report
+		report.Record.Cards = []plane.Card{{Index: 0, Name: models[i]}, {Index: 1, Name: models[i]}}
+		reply.Reports = append(reply.Reports, report)
+	}
+	return reply
+}
+
+func TestCardsAreNotCollectedBehindALongTask(t *testing.T) {
+	reply := twoCardPeers("T4", "T4")
+	work := []plane.Ready{{ID: 1, GPUs: 2}, {ID: 2, GPUs: 2}, {ID: 3, GPUs: 1}}
+	now := time.Unix(0, 1_000)
+	want := plane.KeepRoom{ID: 1, Peer: "b"}
+
+	peers := Candidates(reply)
+	plan := Plan(work, peers, nil)
+	if len(plan) != 1 || plan[0].Peer != "a" {
+		t.Errorf("got the plan %v, want task 3 beside the long task on a", plan)
+	}
+	if op := peers[1].RoomOp(now); op == nil || *op != want {
+		t.Errorf("b records %v, want %v", op, want)
+	}
+
+	reply.Room.Kept = []plane.KeptRoom{{ID: 1, Peer: "a", Since: 100}}
+	peers = Candidates(reply)
+	plan = Plan(work, peers, nil)
+	if len(plan) != 1 || plan[0].Peer != "b" {
+		t.Errorf("got the plan %v, want task 3 on b while the log names a", plan)
+	}
+	if op := peers[0].RoomOp(now); op == nil || *op != want {
+		t.Errorf("a records %v, want %v", op, want)
+	}
+}
+
+func TestFreeCardsDoNotBindATaskToCPUsThatALongTaskHas(t *testing.T) {
+	reply := twoCardPeers("T4", "T4")
+	reply.Attempts[0].Cards = 0
+
+	plan := Plan([]plane.Ready{{ID: 1, GPUs: 2, CPUs: 2}, {ID: 2, GPUs: 1}}, Candidates(reply), nil)
+
+	if len(plan) != 1 || plan[0].Peer != "a" {
+		t.Errorf("got the plan %v, want task 2 beside the long task on a", plan)
+	}
+}
+
+func TestTasksForDifferentCardsBothCollectThem(t *testing.T) {
+	work := []plane.Ready{{ID: 1, GPUs: 2, GPUType: "a100"}, {ID: 2, GPUs: 2, GPUType: "t4"}, {ID: 3, GPUs: 1}}
+
+	plan := Plan(work, Candidates(twoCardPeers("A100", "T4")), nil)
+
+	if len(plan) != 0 {
+		t.Errorf("got the plan %v, want task 3 to wait", plan)
 	}
 }

@@ -6,12 +6,14 @@ import (
 	"slices"
 	"time"
 
+	"dfs/sched/gpu"
 	"dfs/sched/plane"
 )
 
 // startedLoad is a running attempt.
 type startedLoad struct {
 	load
+	cards gpu.Set
 	start int64 // UTC nanoseconds
 }
 
@@ -19,10 +21,12 @@ type startedLoad struct {
 // returns math.MaxInt64 if only tasks of the present plan are in the way, or if no starts are known.
 func (c *CandidatePeer) blockedSince(t *plane.Ready) int64 {
 	need := loadOf(t.Needs())
+	cards := c.matchingCards(t)
 	var staying load
 	for _, a := range c.attempts {
 		staying = staying.plus(a.load)
-		if !c.fits(need, staying) {
+		cards &^= a.cards
+		if !c.fits(need, staying) || uint64(cards.Len()) < t.GPUs {
 			return a.start
 		}
 	}
@@ -45,8 +49,6 @@ func (c *CandidatePeer) shortage(t *plane.Ready) float64 {
 type roomKeeper struct {
 	peers         []CandidatePeer
 	keptForAnyone bool
-
-	keptCardsForAnyone bool // for a task that waits for more of them
 }
 
 // candidates returns the peers that may keep room for t. A task keeps no CPUs or memory while its cards are taken.
@@ -62,23 +64,44 @@ func (k *roomKeeper) candidates(t *plane.Ready) (peers []*CandidatePeer) {
 	return peers
 }
 
-// keep is called for a task that cannot start, and has a candidate or a cardKeeper. It reports whether t keeps CPUs.
-func (k *roomKeeper) keep(t *plane.Ready) bool {
-	if candidates := k.candidates(t); len(candidates) > 0 {
-		k.keepRoom(t, candidates)
-		return true
-	}
-
-	k.cardKeeper(t).keepCards(t)
-	k.keptCardsForAnyone = k.keptCardsForAnyone || t.OnlyPeer == ""
-	return false
+func (k *roomKeeper) canKeep(t *plane.Ready) bool {
+	return len(k.candidates(t)) > 0 || len(k.cardCandidates(t)) > 0
 }
 
-// keepRoom makes later tasks of the plan leave room for t. The room stays on the peer that the log names. Otherwise it
-// goes to the peer whose blocking tasks are youngest, and among equal ones to the peer that is closest to having room.
-func (k *roomKeeper) keepRoom(t *plane.Ready, candidates []*CandidatePeer) {
+// keep makes later tasks of the plan leave room or cards for t, for which canKeep must be true. It reports whether t
+// keeps CPUs.
+func (k *roomKeeper) keep(t *plane.Ready) bool {
+	forRoom := k.candidates(t)
+	keeper, choice := chooseKeeper(t, slices.Concat(forRoom, k.cardCandidates(t)))
+	if choice != nil {
+		keeper.choices = append(keeper.choices, *choice)
+	}
+	keeper.keepCards(t)
+
+	if !slices.Contains(forRoom, keeper) {
+		if t.OnlyPeer == "" {
+			keeper.keptCards.awaited |= keeper.matchingCards(t)
+		}
+		return false
+	}
+
+	need := loadOf(t.Needs())
+	need.isWide = true // also a single kept slot must not go to a task that was taken in advance
+	keeper.kept = keptRoom{task: t.ID, load: need, all: !keeper.fits(need, load{})}
+	k.keptForAnyone = k.keptForAnyone || t.OnlyPeer == ""
+	return true
+}
+
+// chooseKeeper returns the peer that keeps room or cards for t. That is the peer that the log names. Otherwise it is
+// the peer whose blocking tasks are youngest, and among equal ones the peer that is closest to having room. The choice
+// is nil if there is nothing to record.
+func chooseKeeper(t *plane.Ready, candidates []*CandidatePeer) (*CandidatePeer, *keeperChoice) {
 	youngest := slices.MinFunc(candidates, func(a, b *CandidatePeer) int {
-		return cmp.Or(cmp.Compare(b.blockedSince(t), a.blockedSince(t)), cmp.Compare(a.shortage(t), b.shortage(t)))
+		return cmp.Or(
+			cmp.Compare(b.blockedSince(t), a.blockedSince(t)),
+			cmp.Compare(a.missingCards(t), b.missingCards(t)),
+			cmp.Compare(a.shortage(t), b.shortage(t)),
+		)
 	})
 
 	keeper := youngest
@@ -91,25 +114,22 @@ func (k *roomKeeper) keepRoom(t *plane.Ready, candidates []*CandidatePeer) {
 		}
 	}
 
-	need := loadOf(t.Needs())
-	need.isWide = true // also a single kept slot must not go to a task that was taken in advance
-	keeper.kept = keptRoom{task: t.ID, load: need, all: !keeper.fits(need, load{})}
-	keeper.keepCards(t)
-	k.keptForAnyone = k.keptForAnyone || t.OnlyPeer == ""
-
 	// Without attempts, the task only waits for a Take of this plan.
-	if t.OnlyPeer == "" && len(keeper.attempts) > 0 {
-		keeper.kept.choice = &keeperChoice{
-			recorded:             recorded,
-			blockedSince:         keeper.blockedSince(t),
-			youngest:             youngest.Peer,
-			youngestBlockedSince: youngest.blockedSince(t),
-		}
+	if t.OnlyPeer != "" || len(keeper.attempts) == 0 {
+		return keeper, nil
+	}
+	return keeper, &keeperChoice{
+		task:                 t.ID,
+		recorded:             recorded,
+		blockedSince:         keeper.blockedSince(t),
+		youngest:             youngest.Peer,
+		youngestBlockedSince: youngest.blockedSince(t),
 	}
 }
 
 // keeperChoice has the facts by which a peer decides whether to pass on the room that it keeps.
 type keeperChoice struct {
+	task         uint64
 	recorded     *plane.KeptRoom // nil: the log does not name this peer
 	blockedSince int64
 
@@ -123,12 +143,17 @@ const moveFactor = 4
 // RoomOp returns the op that the peer c must propose after Plan, or nil. The op records that c keeps room, or passes
 // the room on.
 func (c *CandidatePeer) RoomOp(now time.Time) *plane.KeepRoom {
-	choice := c.kept.choice
-	if choice == nil {
-		return nil
+	for _, choice := range c.choices {
+		if op := choice.op(c.Peer, now); op != nil {
+			return op
+		}
 	}
+	return nil
+}
+
+func (choice *keeperChoice) op(keeper string, now time.Time) *plane.KeepRoom {
 	if choice.recorded == nil {
-		return &plane.KeepRoom{ID: c.kept.task, Peer: c.Peer}
+		return &plane.KeepRoom{ID: choice.task, Peer: keeper}
 	}
 
 	ageOf := func(start int64) int64 { return max(now.UnixNano()-start, 0) }
@@ -136,8 +161,8 @@ func (c *CandidatePeer) RoomOp(now time.Time) *plane.KeepRoom {
 	isMuchOlder := age > 0 && age/moveFactor >= ageOf(choice.youngestBlockedSince)
 	// Other peers start new tasks all the time. Without this bound, two peers could pass the room back and forth.
 	delaysMuch := age >= ageOf(choice.recorded.Since)/moveFactor
-	if !isMuchOlder || !delaysMuch || choice.youngest == c.Peer {
+	if !isMuchOlder || !delaysMuch || choice.youngest == keeper {
 		return nil
 	}
-	return &plane.KeepRoom{ID: c.kept.task, Peer: choice.youngest}
+	return &plane.KeepRoom{ID: choice.task, Peer: choice.youngest}
 }

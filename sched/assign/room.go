@@ -28,8 +28,6 @@ type keptRoom struct {
 	task uint64 // 0: none
 	load load
 	all  bool // the task needs memory that tasks without a reservation use, so the peer takes none of these either
-
-	choice *keeperChoice // nil if there is nothing to record
 }
 
 // KeepsRoomFor returns the task for which Plan has kept room on c, or 0.
