@@ -166,6 +166,31 @@ func TestSignalCancelsAWaitingStepAndTheNextOneRuns(t *testing.T) {
 	}
 }
 
+func TestQueuedStepsWaitInASmallProgram(t *testing.T) {
+	if !canExecFlock() {
+		t.Skip("util-linux's flock is missing")
+	}
+
+	// The first waiting step polls. Each step reports its wait once, and its task inherits no lock.
+	got := runJob(t, `#SBATCH -n 1
+		mkfifo started stop
+		srun sh -c 'echo >started; cat stop' &
+		read <started
+		for i in 1 2 3 4; do
+			echo input | srun sh -c 'echo $0 $(cat) $(ls -l /proc/$$/fd | grep -c queue)' "-$i" >>out 2>>err &
+			pids="$pids,$!"
+		done
+		queued() { eval "cat /proc/{$pids}/comm" 2>/dev/null | grep -c flock; }
+		for try in $(seq 200); do [ $(queued) = 3 ] && break; sleep 0.1; done
+		queued
+		echo stopped >stop; wait
+		sort out; grep -c waits err`)
+
+	if want := "3\nstopped\n-1 input 0\n-2 input 0\n-3 input 0\n-4 input 0\n4"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestUnsupportedCallsAbortTheJob(t *testing.T) {
 	for command, want := range map[string]string{
 		"srun true":                           "srun: this step has 2 tasks",

@@ -35,32 +35,43 @@ func (r reservation) release() {
 // The pause between two tries grows with the time that a step has waited, within these bounds.
 const pauseMin, pauseMax = time.Millisecond, 100 * time.Millisecond
 
-// reserve waits until it can take all demands at once. It calls onWait first if they are not free.
+// reserve waits until it can take all demands at once. It calls onWait first if they are not free. It may replace the
+// process, which then calls reserve again; see awaitTurn.
 //
 // The kernel cannot wait for any n of several locks, so a step has to poll. Steps with equal demands form a queue, of
 // which only the first polls. A small step can thus pass a larger one that does not fit yet, as in Slurm.
 func (j Job) reserve(demands []demand, onWait func()) (reservation, error) {
-	held, err := j.tryReserve(demands)
-	if !errors.Is(err, errBusy) {
-		return held, err
-	}
-	onWait()
-
-	queue, err := j.lockFile(fmt.Sprint("queue", demands))
-	if err != nil {
-		return reservation{}, err
+	queueName := fmt.Sprint("queue", demands)
+	queue := j.inheritedTurn(queueName)
+	if queue == nil {
+		held, err := j.tryReserve(demands)
+		if !errors.Is(err, errBusy) {
+			return held, err
+		}
+		if queue, err = j.awaitTurn(queueName, onWait); err != nil {
+			return reservation{}, err
+		}
 	}
 	defer queue.Close()
 
+	signals := catchSignals()
 	for start := time.Now(); ; {
 		if held, err := j.tryReserve(demands); !errors.Is(err, errBusy) {
 			return held, err
 		}
-		time.Sleep(min(pauseMin+time.Since(start)/20, pauseMax))
+
+		select {
+		case <-signals:
+			return reservation{}, errCancelled
+		case <-time.After(min(pauseMin+time.Since(start)/20, pauseMax)):
+		}
 	}
 }
 
-var errBusy = errors.New("other steps hold the resources")
+var (
+	errBusy      = errors.New("other steps hold the resources")
+	errCancelled = errors.New("a signal has cancelled the waiting step")
+)
 
 // tryReserve takes all demands, or none and returns errBusy.
 func (j Job) tryReserve(demands []demand) (held reservation, err error) {

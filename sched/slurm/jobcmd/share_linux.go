@@ -1,7 +1,6 @@
 package jobcmd
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -25,11 +24,8 @@ type share struct {
 	heldVariables []string // as NAME=VALUE
 }
 
-var errCancelled = errors.New("a signal has cancelled the waiting step")
-
-// awaitShare reserves the CPUs and cards of a step. After errCancelled the process must exit, because it is still in
-// the queue.
-func (j Job) awaitShare(step *slurm.Step, signals <-chan os.Signal) (s share, err error) {
+// awaitShare reserves the CPUs and cards of a step. srun may start anew in it, so no earlier action may have an effect.
+func (j Job) awaitShare(step *slurm.Step) (s share, err error) {
 	var jobCards gpu.Set
 	if j.Cards != nil {
 		jobCards = *j.Cards
@@ -61,31 +57,14 @@ func (j Job) awaitShare(step *slurm.Step, signals <-chan os.Signal) (s share, er
 		s.heldVariables = append(s.heldVariables, fmt.Sprint(heldVariable(d.resource), "=", held+d.count))
 	}
 
-	s.held, err = j.reserveUnlessSignaled(demands, func() { announceWait(step, demands) }, signals)
+	s.held, err = j.reserve(demands, func() { announceWait(step, demands) })
+	if err != nil {
+		return s, fmt.Errorf("cannot reserve resources for the step: %w", err)
+	}
 	for _, unit := range s.held.units[cardResource] {
 		s.cards |= 1 << jobCards.Indexes()[unit]
 	}
-	return s, err
-}
-
-func (j Job) reserveUnlessSignaled(demands []demand, onWait func(), signals <-chan os.Signal) (reservation, error) {
-	var held reservation
-	done := make(chan error, 1)
-	go func() {
-		var err error
-		held, err = j.reserve(demands, onWait)
-		done <- err
-	}()
-
-	select {
-	case err := <-done:
-		if err != nil {
-			err = fmt.Errorf("cannot reserve resources for the step: %w", err)
-		}
-		return held, err
-	case <-signals:
-		return reservation{}, errCancelled
-	}
+	return s, nil
 }
 
 func announceWait(step *slurm.Step, demands []demand) {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -19,14 +20,14 @@ func (j Job) srun(args []string) (int, error) {
 		return 0, err
 	}
 
-	signals := catchSignals()
-	share, err := j.awaitShare(step, signals)
+	share, err := j.awaitShare(step)
 	if errors.Is(err, errCancelled) {
-		warn("%v", err)
+		warn("%v", errCancelled)
 		return 1, nil
 	} else if err != nil {
 		return 0, err
 	}
+	signals := catchSignals()
 
 	id, err := j.nextStepID()
 	if err != nil {
@@ -72,7 +73,7 @@ func (j Job) srun(args []string) (int, error) {
 }
 
 // catchSignals returns the signals that srun passes on. A signal that its caller ignores, as nohup does, stays ignored.
-func catchSignals() <-chan os.Signal {
+var catchSignals = sync.OnceValue(func() <-chan os.Signal {
 	passed := []os.Signal{
 		unix.SIGHUP, unix.SIGINT, unix.SIGQUIT, unix.SIGTERM, unix.SIGUSR1, unix.SIGUSR2, unix.SIGALRM,
 	}
@@ -83,6 +84,6 @@ func catchSignals() <-chan os.Signal {
 		}
 	}
 	return signals
-}
+})
 
 func warn(format string, args ...any) { fmt.Fprintf(os.Stderr, "srun: "+format+"\n", args...) }
