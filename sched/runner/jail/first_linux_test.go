@@ -8,9 +8,11 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"dfs/net/testenv"
+	"dfs/sched/runner/prereq"
 )
 
 // sandboxShell is bash in a sandbox.
@@ -23,9 +25,7 @@ type sandboxShell struct {
 
 func startShell(t *testing.T) *sandboxShell {
 	t.Helper()
-	if missing := SandboxMissing("/proc/self/exe", true); missing.Problem != "" {
-		testenv.Lacks(t, testenv.Sandbox, missing)
-	}
+	needSandbox(t)
 
 	stdin, stdinWriter, err := os.Pipe()
 	if err != nil {
@@ -182,5 +182,16 @@ func TestProcess1NeedsNoRuntime(t *testing.T) {
 		if strings.Contains("\n"+part, "\nfunc ") && !strings.Contains(part, "//go:nosplit\n//go:norace\n") {
 			t.Errorf("no go:nosplit and go:norace:\n%.200s", part)
 		}
+	}
+}
+
+var missingSandbox = sync.OnceValue(func() prereq.MissingSandboxFeature {
+	return SandboxMissing("/proc/self/exe", true)
+})
+
+func needSandbox(t *testing.T) {
+	t.Helper()
+	if missing := missingSandbox(); missing.Problem != "" {
+		testenv.Lacks(t, testenv.Sandbox, missing)
 	}
 }

@@ -86,8 +86,8 @@ func (s *syscallScript) buildRoot(spec *Spec, mounts hostMounts, files systemFil
 func (s *syscallScript) makeScratchDir(name string, mode int, rules landlockRuleset) {
 	relPath := name[1:]
 	s.describe("make", name)
-	s.call(unix.SYS_MKDIRAT, cwd, relPath, mode)
-	s.call(unix.SYS_MOUNT, relPath, relPath, "", unix.MS_BIND)
+	s.call(unix.SYS_MKDIRAT, cwd, relPath, mode).tolerate() // it exists if a setting is mounted below it
+	s.call(unix.SYS_MOUNT, relPath, relPath, "", unix.MS_BIND|unix.MS_REC)
 	s.call(unix.SYS_FCHMODAT, cwd, relPath, mode)
 	rules.allow(relPath, writeRights)
 }

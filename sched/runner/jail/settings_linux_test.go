@@ -25,6 +25,8 @@ func publicDir(t *testing.T) string {
 
 // usePatterns replaces settingPatterns and mixedPatterns until the test ends.
 func usePatterns(t *testing.T, settings, mixed []string) {
+	needSandbox(t) // with the real patterns, so that a failure with these is no reason to skip
+
 	swap := func() {
 		settingPatterns, settings = settings, settingPatterns
 		mixedPatterns, mixed = mixed, mixedPatterns
