@@ -125,14 +125,14 @@ func TestMachineAdmitsOnlyTrustedPeersAndItsOwnGroup(t *testing.T) {
 	desk.run(outside+"--confidential -- true", 125, "peer-2: it requires the sandbox")
 	server.as(3002).run("dfsctl task wait $("+outside+"--detach --confidential -- true 2>/dev/null)", 126, "UID 3002")
 
-	scratch := desk.programs // every user can reach it, and only root can write to it
-	wantConfig(t, server.peer, 0, "", "set", "--wait", "task-scratch", scratch)
-	server.run(outside+"-- printenv TMPDIR", 0, scratch+"/")
-
 	checkRetriesNeedTrust(server, desk, stranger)
 	checkMovesNeedAdmission(server, desk)
 	checkInputNeedsTrust(t, desk, stranger)
 	checkChildrenInheritTheMode(t, server, desk)
+
+	scratch := desk.programs // every user can reach it, and only root can write to it
+	wantConfig(t, server.peer, 0, "", "set", "--wait", "task-scratch", scratch)
+	server.run(outside+"-- printenv TMPDIR", 0, scratch+"/")
 
 	desk.peer.Terminate()
 	desk.peer.Mount += "-elsewhere"
@@ -142,6 +142,10 @@ func TestMachineAdmitsOnlyTrustedPeersAndItsOwnGroup(t *testing.T) {
 }
 
 func checkRetriesNeedTrust(server, desk, stranger labUser) {
+	// After a change of settings, the server takes no tasks for a moment, and others learn of its return by gossip.
+	foreign := stranger.run(outside+"--detach -- true 2>/dev/null", 0, "")
+	stranger.await("dfsctl task why "+foreign, "does not trust peer-3")
+
 	id := desk.run(outside+"--detach -- sh -c 'echo >>attempts; exit 3'", 0, "")
 	desk.run("dfsctl task wait "+id, 3, "")
 	stranger.run("dfsctl task retry "+id, 0, "does not trust peer-3")
@@ -149,7 +153,6 @@ func checkRetriesNeedTrust(server, desk, stranger labUser) {
 	desk.run("dfsctl task cancel "+id+"; dfsctl task retry "+id+"; dfsctl task wait "+id, 3, "")
 	desk.run("wc -l <attempts", 0, "2")
 
-	foreign := stranger.run(outside+"--detach -- true 2>/dev/null", 0, "")
 	server.as(0).run("dfsctl task cancel "+foreign+"; dfsctl task retry "+foreign+"; dfsctl task why "+foreign, 0,
 		"does not trust peer-3")
 }
