@@ -15,7 +15,9 @@ func TestRecordAdmitsOnlyTrustedPeersUsersAndPaths(t *testing.T) {
 	from := func(submitter, restarter Proposer) func(*MachineRecord, *Applicant) {
 		return func(_ *MachineRecord, a *Applicant) { a.Origin = Origin{submitter, restarter} }
 	}
-	self, desk, stranger := Proposer{Name: "server"}, Proposer{Name: "desk"}, Proposer{Name: "pc"}
+	self := Proposer{Name: "server"}
+	desk := Proposer{Name: "desk"}
+	stranger := Proposer{Name: "pc"}
 	admin := Proposer{Name: "boss", IsAdmin: true}
 
 	for name, c := range map[string]struct {
@@ -68,7 +70,10 @@ func TestUnadmittedTasksHideNoOthers(t *testing.T) {
 func TestLogRefusesContradictoryModes(t *testing.T) {
 	f := newFixture(t)
 	for _, spec := range []Spec{{GPUs: 1}, {NoSandbox: true, Same: []byte{1}}, {NoSandbox: true, GPUType: "a100"}} {
-		spec.Name, spec.Runtime, spec.Home, spec.Command = "true", "native", "a", []string{"true"}
+		spec.Name = "true"
+		spec.Runtime = "native"
+		spec.Home = "a"
+		spec.Command = []string{"true"}
 		f.requireRefused(fault.Invalid, &Submit{Tasks: []Spec{spec}})
 	}
 }

@@ -74,7 +74,8 @@ func (p *SidecarBackend) addMachineRecords(v plane.View, reports []plane.Report)
 		ids[m.Name] = m.ID
 	}
 	for i := range reports {
-		if reports[i].Record, err = v.MachineRecord(ids[reports[i].Peer]); err != nil {
+		reports[i].Record, err = v.MachineRecord(ids[reports[i].Peer])
+		if err != nil {
 			return err
 		}
 	}

@@ -24,17 +24,22 @@ func openStreams(step *slurm.Step, id int) (s *streams, err error) {
 	stdin, stdout, stderr := step.Files(os.Getenv, id)
 
 	if stdin != "" {
-		if s.files[0], err = os.Open(stdin); err != nil {
+		s.files[0], err = os.Open(stdin)
+		if err != nil {
 			return nil, err
 		}
 	}
-	if s.files[1], err = s.openOutput(step, stdout, os.Stdout); err != nil {
+	s.files[1], err = s.openOutput(step, stdout, os.Stdout)
+	if err != nil {
 		return nil, err
 	}
 
 	if stderr != "" && stderr == stdout {
 		s.files[2] = s.files[1]
-	} else if s.files[2], err = s.openOutput(step, stderr, os.Stderr); err != nil {
+		return s, nil
+	}
+	s.files[2], err = s.openOutput(step, stderr, os.Stderr)
+	if err != nil {
 		return nil, err
 	}
 	return s, nil
