@@ -174,13 +174,15 @@ func TestDedupeEnvKeepsLastValidValue(t *testing.T) {
 
 // Process 1 has no Go runtime. A function that checks its stack, or tells the race detector, could hang it.
 func TestProcess1NeedsNoRuntime(t *testing.T) {
-	source, err := os.ReadFile("first_linux.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for part := range strings.SplitSeq(string(source), "\n\n") {
-		if strings.Contains("\n"+part, "\nfunc ") && !strings.Contains(part, "//go:nosplit\n//go:norace\n") {
-			t.Errorf("no go:nosplit and go:norace:\n%.200s", part)
+	for _, file := range []string{"first_linux.go", "first_supervise_linux.go"} {
+		source, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for part := range strings.SplitSeq(string(source), "\n\n") {
+			if strings.Contains("\n"+part, "\nfunc ") && !strings.Contains(part, "//go:nosplit\n//go:norace\n") {
+				t.Errorf("no go:nosplit and go:norace:\n%.200s", part)
+			}
 		}
 	}
 }
