@@ -89,7 +89,9 @@ const outside = "dfsctl run --no-sandbox "
 
 func TestMachineAdmitsOnlyTrustedPeersAndItsOwnGroup(t *testing.T) {
 	anns := startLab(t, 2)
-	server, desk, stranger := anns[0], anns[1], anns[2]
+	server := anns[0]
+	desk := anns[1]
+	stranger := anns[2]
 
 	// Nothing runs outside until the machine's admin allows it.
 	server.run(outside+"-- true", 125, "dfsd config set task-sandbox optional")
