@@ -188,3 +188,26 @@ func TestPeerWorksWithoutCardsIfNvidiaSmiFailsOrHangs(t *testing.T) {
 		})
 	}
 }
+
+func TestDevGivesTheCardsToItsFirstPeer(t *testing.T) {
+	harness.NeedFUSE(t)
+	harness.Parallel(t)
+	dir := t.TempDir()
+
+	// Both peers find the same card, and the first one needs longer for that.
+	smi := fmt.Sprintf(`#!/bin/sh
+		grep -q run/1/data /proc/$PPID/cmdline && sleep 3
+		echo "0, GPU-%08x-9a3c-41d7-8b2e-5f60c1d2e3ff, Disabled, Tesla T4"`, os.Getpid())
+	for name, script := range map[string]string{"nvidia-smi": smi, "nvidia-modprobe": "#!/bin/sh"} {
+		must(t, os.WriteFile(filepath.Join(dir, name), []byte(script), 0o755))
+	}
+
+	out := harness.Shell(t, dir, `export PATH="$0:$PWD:$PATH" DFS_DATA=$PWD/run/1/data
+		dfsd dev --peers 2 --trust-own-tasks --dir run >log 2>&1 & trap "kill $!; wait" EXIT
+		timeout 120 sh -c 'until dfsctl wait ready && dfsctl top | grep "Tesla T4"; do sleep 0.2; done' >/dev/null 2>&1
+		(cd run/1/mnt; dfsctl run --gpus 1 -- printenv DFS_PEER CUDA_VISIBLE_DEVICES)`, harness.Program(""))
+
+	if want := "peer-1\n0\n"; harness.StripWaitNotices(out) != want {
+		t.Errorf("got %q, want %q", out, want)
+	}
+}

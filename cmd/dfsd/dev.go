@@ -320,9 +320,14 @@ func needsPassphrase(dataDir string) bool {
 }
 
 // startPeer starts peer i. A new peer gets all flags, and the token to join with on standard input. An existing one
-// gets only its data directory, its mount and d.peerFlags.
+// gets only its data directory, its mount and the flags that every start has.
 func (d *devCluster) startPeer(ctx context.Context, i int, token string) error {
-	args := slices.Concat([]string{"up", "--data", d.dataDir(i), d.mountFlag(i)}, d.inotifyFlags(i), d.peerFlags)
+	args := slices.Concat([]string{"up", "--data", d.dataDir(i), d.mountFlag(i)}, d.inotifyFlags(i))
+	if i > 1 { // otherwise the cards would go to whichever peer starts fastest
+		args = append(args, d.flagUnlessSet(i, "task-gpus", "none")...)
+	}
+	args = append(args, d.peerFlags...)
+
 	if !d.hasJoined(i) {
 		if token != "" && !peerdir.HasIdentity(d.dataDir(i)) {
 			args[0] = "join"
@@ -354,6 +359,15 @@ func (d *devCluster) startPeer(ctx context.Context, i int, token string) error {
 	defer d.mu.Unlock()
 	d.exitedByPeer[i] = ended
 	return nil
+}
+
+// flagUnlessSet returns the flag that changes a setting of peer i, or nothing if the user has chosen a value.
+func (d *devCluster) flagUnlessSet(i int, setting, value string) []string {
+	sources, err := peerconf.ReadSources(d.dataDir(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
+	if err != nil || sources.Values()[setting].Source != peerconf.FromDefault {
+		return nil
+	}
+	return []string{"--" + setting + "=" + value}
 }
 
 // startChild starts cmd, and returns a channel that is closed when it has ended.

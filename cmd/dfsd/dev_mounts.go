@@ -73,16 +73,12 @@ func (d *devCluster) mountFlag(i int) string {
 	return "--mount=" + d.mountDir(i)
 }
 
-// inotifyFlags turns the events of peer i on. A value that the user has chosen stays.
+// inotifyFlags turns the events of peer i on.
 func (d *devCluster) inotifyFlags(i int) []string {
 	if !d.fileManagersFlag || !d.usesMounts || echo.CheckSupport() != nil {
 		return nil
 	}
-	sources, err := peerconf.ReadSources(d.dataDir(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
-	if err != nil || sources.Values()["inotify"].Source != peerconf.FromDefault {
-		return nil
-	}
-	return []string{"--inotify=" + echo.Watched}
+	return d.flagUnlessSet(i, "inotify", echo.Watched)
 }
 
 // clearMountPoint frees the name of peer i's mount point. Files that were written there without a mount are kept beside
