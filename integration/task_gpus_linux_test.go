@@ -109,7 +109,7 @@ func TestDashboardShowsCards(t *testing.T) {
 	id := strings.TrimSpace(ann.run("dfsctl run --detach --gpus t4:1 -- sleep 999 2>/dev/null", 0, ""))
 
 	b.Navigate(openPage(t, "dashboard", "--data", c.Peer(1).Data)())
-	b.Wait("the page", "document.querySelector('main h1')")
+	b.Wait("health", showsTextJS("is healthy"))
 	b.Eval(fmt.Sprintf("location.hash = '#/jobs/%s'", id), nil)
 
 	b.Wait("the task's card", showsTextJS("on peer-2 with GPU 2"))
