@@ -159,6 +159,9 @@ func (o *Finish) recordEnd(m *stateMutator, schedule *Schedule) error {
 		t.Notes = nil
 	}
 
+	if !o.GiveBack {
+		m.recordFinishedUsage(schedule, &t)
+	}
 	m.endAttempt(schedule, &t)
 	switch {
 	case o.OK():
@@ -252,6 +255,7 @@ func (m *stateMutator) loseTask(id uint64) {
 		t.Lost++
 	}
 
+	m.recordLostUsage(&t)
 	m.endAttempt(schedule, &t)
 	if t.OnlyPeer == t.Peer && !m.isPinnedToPeer(&t) {
 		t.OnlyPeer = "" // the task was bound to the lost peer; now any peer may run it

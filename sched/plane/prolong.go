@@ -23,5 +23,6 @@ func (o *Prolong) apply(m *stateMutator) (Result, error) {
 	s.TTL = max(s.TTL, o.TTL)
 	m.save(key(keySession, s.ID), &s)
 	m.armAlarm(Alarm{ID: s.ID, After: s.TTL})
+	m.recordRenewal(&s)
 	return Result{Count: s.TTL}, nil
 }

@@ -104,6 +104,7 @@ func (m *stateMutator) renewSessions(ids []uint64, atLeast int64) (res Result) {
 		var s Session
 		if m.load(key(keySession, id), &s) {
 			m.armAlarm(Alarm{ID: id, After: max(s.TTL, atLeast)})
+			m.recordRenewal(&s)
 		} else {
 			res.Gone = append(res.Gone, id)
 		}
@@ -219,7 +220,8 @@ func (m *stateMutator) endSession(id uint64) {
 		}
 	}
 
-	// loseTask reads the excuse, so it is deleted only now.
+	// loseTask reads the renewal and the excuse, so they are deleted only now.
+	m.deleteRenewal(&s)
 	if m.isExcused(id) {
 		m.delete(key(keyExcused, id))
 	}
