@@ -198,11 +198,11 @@ func Plan(
 	tasks []plane.Ready, peers []CandidatePeer, freeResources map[string]int64, memberTasks ...plane.Task,
 ) (plan []Assignment) {
 	keeper := roomKeeper{peers: peers}
-	fits := func(t plane.Ready) bool {
+	fits := func(t *plane.Ready) bool {
 		need := loadOf(t.Needs())
 		// In a busy cluster most tasks find no room. Check that first, because Refuses formats a reason.
-		accepts := func(p CandidatePeer) bool { return p.fits(need, p.running) && !p.Refuses(t) }
-		return len(UnmetClaims(t, freeResources)) == 0 && (slices.ContainsFunc(peers, accepts) || keeper.canKeep(&t))
+		accepts := func(p CandidatePeer) bool { return p.fits(need, p.running) && !p.Refuses(*t) }
+		return len(UnmetClaims(*t, freeResources)) == 0 && (slices.ContainsFunc(peers, accepts) || keeper.canKeep(t))
 	}
 
 	queues := newFairQueues(tasks, memberTasks)

@@ -2,6 +2,7 @@ package assign
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 
 	"dfs/sched/plane"
@@ -47,9 +48,22 @@ func newFairQueues(tasks []plane.Ready, memberTasks []plane.Task) *fairQueues {
 	return qs
 }
 
+// Order yields the IDs of the tasks in the order in which Plan would assign them if every task fitted.
+func Order(tasks []plane.Ready, memberTasks []plane.Task) iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		queues := newFairQueues(tasks, memberTasks)
+		fits := func(*plane.Ready) bool { return true }
+		for t := queues.next(fits); t != nil; t = queues.next(fits) {
+			if !yield(t.ID) {
+				return
+			}
+		}
+	}
+}
+
 // next returns the next task that fits, and counts it as running. It returns nil if there is none. A task that does
 // not fit is dropped, because a plan only uses up room.
-func (qs *fairQueues) next(fits func(plane.Ready) bool) *plane.Ready {
+func (qs *fairQueues) next(fits func(*plane.Ready) bool) *plane.Ready {
 	var chosen *ownerQueue
 	earliest := len(qs.tasks) // of any member
 	for _, q := range qs.members {
@@ -83,8 +97,8 @@ func (qs *fairQueues) uncount(t *plane.Ready) {
 }
 
 // skipToFitting drops the tasks before the first one that fits, and reports whether there is one.
-func (qs *fairQueues) skipToFitting(q *ownerQueue, fits func(plane.Ready) bool) bool {
-	first := slices.IndexFunc(q.waitingTasks, func(i int) bool { return fits(qs.tasks[i]) })
+func (qs *fairQueues) skipToFitting(q *ownerQueue, fits func(*plane.Ready) bool) bool {
+	first := slices.IndexFunc(q.waitingTasks, func(i int) bool { return fits(&qs.tasks[i]) })
 	if first < 0 {
 		q.waitingTasks = nil
 		return false

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"dfs/sched/assign"
 	"dfs/sched/plane"
 )
 
@@ -39,7 +40,7 @@ type RunQueue struct {
 	Discipline string        `json:"discipline"`
 	Pending    uint64        `json:"pending"`
 	Running    uint64        `json:"running"`
-	Next       []string      `json:"next"` // the first tasks that can be started, in order
+	Next       []string      `json:"next"` // the ready tasks, in the order of their starts if all fit
 	Peers      []WorkingPeer `json:"peers"`
 }
 
@@ -107,7 +108,7 @@ func (s *schedulingPolicyHandler) resultCache(ctx context.Context, _ struct{}) (
 }
 
 func (s *schedulingPolicyHandler) runQueue(ctx context.Context, _ struct{}) (RunQueue, error) {
-	r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskWork})
+	r, err := s.log.askFresh(ctx, plane.AskWholeQueue())
 	doc := RunQueue{
 		Schema:     Schema,
 		Discipline: r.Schedule.Discipline,
@@ -117,8 +118,8 @@ func (s *schedulingPolicyHandler) runQueue(ctx context.Context, _ struct{}) (Run
 		Peers:      []WorkingPeer{},
 	}
 
-	for _, t := range r.Work {
-		doc.Next = append(doc.Next, taskID(t.ID))
+	for id := range assign.Order(r.Work, r.Tasks) {
+		doc.Next = append(doc.Next, taskID(id))
 	}
 
 	for _, report := range r.Reports {

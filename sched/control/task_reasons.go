@@ -7,9 +7,43 @@ import (
 	"time"
 
 	"dfs/net/fault"
+	"dfs/net/plural"
 	"dfs/sched/assign"
 	"dfs/sched/plane"
 )
+
+// WhyAsk is the request of "task/info".
+type WhyAsk struct {
+	TaskName
+	// CountAhead adds the task's place in the queue to its reasons. That reads the whole queue, so polls leave it out.
+	CountAhead bool `json:"count_ahead,omitempty"`
+}
+
+// why serves "task/info".
+func (t *taskHandler) why(ctx context.Context, req WhyAsk) (TaskInfo, error) {
+	doc, err := t.info(ctx, req.TaskName)
+	if err != nil || !req.CountAhead || doc.State != plane.TaskPending.String() {
+		return doc, err
+	}
+
+	queue, err := t.log.askFresh(ctx, plane.AskWholeQueue())
+	ahead := 0
+	for id := range assign.Order(queue.Work, queue.Tasks) {
+		if taskID(id) == doc.ID {
+			doc.Reasons = slices.Insert(doc.Reasons, 0, describePlace(ahead))
+			break
+		}
+		ahead++
+	}
+	return doc, err
+}
+
+func describePlace(ahead int) string {
+	if ahead == 0 {
+		return "it is first in the queue"
+	}
+	return plural.Count(ahead, "task is", "tasks are") + " ahead of it in the queue"
+}
 
 // pendingReasons explains why a task is pending. It lists the tasks and resources that the task waits for. For each
 // peer, it also lists why the peer cannot run the task.

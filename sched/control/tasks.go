@@ -32,7 +32,7 @@ type secretStore interface {
 }
 
 func (t *taskHandler) registerRoutes(mux *http.ServeMux) {
-	handle(mux, "task/info", t.info)
+	handle(mux, "task/info", t.why)
 	handle(mux, "task/list", t.list)
 	handle(mux, "task/history", t.history)
 	handle(mux, "task/stats", t.stats)

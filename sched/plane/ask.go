@@ -59,6 +59,9 @@ func AskTaskWithProgram(id uint64) Ask { return Ask{What: AskTask, Number: id, V
 // AskAllWork returns the question for the running attempts and all ready tasks.
 func AskAllWork() Ask { return Ask{What: AskWork, Variant: true} }
 
+// AskWholeQueue returns a question like AskWork, whose answer lists every ready task: see View.wholeQueue.
+func AskWholeQueue() Ask { return Ask{What: AskWork, Limit: TasksMax} }
+
 func (a *Ask) fields(f *wire.FieldCodec) {
 	wire.Byte(f, &a.What)
 	wire.String(f, &a.Name, KeyMax)

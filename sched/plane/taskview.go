@@ -35,7 +35,11 @@ func (v View) answerTasks(ask Ask) (reply Reply, err error) {
 	case AskEnded:
 		reply.Tasks, reply.More, err = v.Ended(ask.From, ask.limit())
 	case AskWork:
-		reply.Work, reply.More, err = v.Work(ask.Variant)
+		if ask == AskWholeQueue() {
+			reply.Work, err = v.wholeQueue()
+		} else {
+			reply.Work, reply.More, err = v.Work(ask.Variant)
+		}
 		if err == nil {
 			reply.Attempts, err = v.Attempts()
 		}
@@ -156,7 +160,7 @@ func (v View) Work(scanAll bool) (work []Ready, more bool, err error) {
 				count++
 			}
 
-			r.sortKey = bytes.Clone(append(k[2:10:10], k[len(k)-16:]...))
+			r.sortKey = readySortKey(k)
 			work = append(work, r)
 			return true
 		})
@@ -171,8 +175,29 @@ func (v View) Work(scanAll bool) (work []Ready, more bool, err error) {
 		// Continue with the next list: this key comes after all keys of the present one.
 		from = append(listPrefix[:len(listPrefix)-1], nameTerminator+1)
 	}
-	slices.SortFunc(work, func(a, b Ready) int { return bytes.Compare(a.sortKey, b.sortKey) })
+	sortReady(work)
 	return work, more, nil
+}
+
+// wholeQueue returns all ready tasks in the order of the discipline. They have only the fields that decide their turn.
+func (v View) wholeQueue() (work []Ready, err error) {
+	var decodeErr error
+	err = v.reader.Scan(key(keyReady), nil, func(k, b []byte) bool {
+		var r Ready
+		decodeErr = decode(b, &r)
+		work = append(work,
+			Ready{ID: r.ID, Runtime: r.Runtime, CPUs: r.CPUs, Terminal: r.Terminal, sortKey: readySortKey(k)})
+		return decodeErr == nil
+	})
+	sortReady(work)
+	return work, cmp.Or(err, decodeErr)
+}
+
+// readySortKey returns the key of a ready task without the name of its list.
+func readySortKey(k []byte) []byte { return slices.Concat(k[2:10], k[len(k)-16:]) }
+
+func sortReady(work []Ready) {
+	slices.SortFunc(work, func(a, b Ready) int { return bytes.Compare(a.sortKey, b.sortKey) })
 }
 
 // Attempts returns the running attempts by id.

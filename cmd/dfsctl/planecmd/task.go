@@ -142,17 +142,6 @@ func formatEnding(t control.TaskInfo) string {
 	return fmt.Sprintf("%s, exit code %d", t.Cause, *t.ExitCode)
 }
 
-// TaskWhyCmd makes `task why`.
-func TaskWhyCmd() *cobra.Command {
-	return newTaskQueryCmd("why", "explain, peer by peer, why a task waits or runs where it does", "task/info",
-		func(w io.Writer, t control.TaskInfo) {
-			fmt.Fprintf(w, "%s is %s\n", t.ID, t.State)
-			for _, r := range t.Reasons {
-				fmt.Fprintln(w, r)
-			}
-		})
-}
-
 func taskCancelCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cancel ID",
