@@ -14,6 +14,8 @@
 #   make bench ONLY=home ROWS=sync [SCALE=0.1]                synced folders, beside Syncthing and rsync
 #   make bench ONLY=home ROWS=features [BASE=95c38d880 ROUNDS=3 SYSTEMS=base,dfs]
 #                                      snapshots, backups, trash, tasks' output, batches and WebDAV, see DESIGN.md
+#   make bench ONLY=training [ROWS=mapped,epoch BASE=COMMIT ROUNDS=3 PATIENT=1]
+#                                      models, checkpoints and training data, beside ext4 and MooseFS, see DESIGN.md
 #   make bench ONLY=terabytes [SIZES=tiny:200000 ROWS=back]   a large disk goes, returns or dies, see DESIGN.md
 #   make bench ONLY=rounds [BASE=b0aa4cbd ROUNDS=3]           medians beside MooseFS, see rounds.sh
 #   make bench ONLY=old [BASE=e4fa94c3 ROUNDS=3 ROWS=removal]  the same for old folders and removals
@@ -33,6 +35,7 @@ top=$(cd "$here/../.." && pwd)
 only=${ONLY:-idle,seq,rand,small,busy,meta,tree,tasks,stripes,encryption,user,webdav,cache,yesterday} cap=${CAP:-6}
 yesterday=trash,restore,backup,history,du,snapshot
 only=${only/yesterday/$yesterday}
+[ "$only" != training ] || only=home ROWS=${ROWS:-training} ROUNDS=${ROUNDS:-3}
 tools="fio jq git go"
 case $only in home|terabytes|rounds|old|daily|writeback|blocks|folder|saves) tools=go;; upkeep) tools="jq mkfs.ext4 go";; esac
 for tool in $tools; do
@@ -86,7 +89,7 @@ if [ "$only" = daily ]; then
 fi
 if [ "$only" = home ]; then
   "$work/home" -bin "$top/bin" -base "$base" -rows "${ROWS:-}" -rounds "${ROUNDS:-1}" -scale "${SCALE:-1}" \
-    ${SYSTEMS:+-systems "$SYSTEMS"}
+    -disk "$work" -patient="${PATIENT:-0}" ${SYSTEMS:+-systems "$SYSTEMS"}
   exit
 fi
 

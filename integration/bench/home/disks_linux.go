@@ -22,8 +22,11 @@ func (t *trial) withDisk(model harness.DiskModel) *machine {
 	return &machine{disk: harness.NewModelDisk(t, 32<<30, model)}
 }
 
-func (t *trial) syncDisk(d *harness.ModelDisk) {
-	f, err := os.Open(d.Dir)
+func (t *trial) syncDisk(d *harness.ModelDisk) { t.syncDir(d.Dir) }
+
+// syncDir syncs the file system of a directory.
+func (t *trial) syncDir(dir string) {
+	f, err := os.Open(dir)
 	t.check(err)
 	defer f.Close()
 	t.check(unix.Syncfs(int(f.Fd())))

@@ -53,7 +53,11 @@ func (s fileSet) content(buf []byte, name string, off int) []byte {
 
 // forEach opens the files in turn, and closes each after use.
 func (s fileSet) forEach(root string, flags int, use func(f *os.File, name string) error) error {
-	for _, name := range s.names() {
+	return forEachName(root, s.names(), flags, use)
+}
+
+func forEachName(root string, names []string, flags int, use func(f *os.File, name string) error) error {
+	for _, name := range names {
 		f, err := os.OpenFile(filepath.Join(root, name), flags, 0o644)
 		if err != nil {
 			return err

@@ -4,11 +4,11 @@
 // named.
 //
 // A trial is one row for one system. It is a process with its own mounts, networks and process ids, so several may run
-// at once. Its files are in memory, so that only the shaped or modelled hardware is slow. Trials verify the bytes
-// that they move.
+// at once. Its files are in memory, so that only the shaped or modelled hardware is slow; only the rows of `make bench
+// ONLY=training` use a real disk. Trials verify the bytes that they move.
 //
 // It needs root, 4 GiB of memory (the row webdav 12), /dev/fuse, loop devices, iproute2, nftables, e2fsprogs,
-// inotify-tools, sqlite3, git, rsync, python3, samba, smbclient, curl and restic.
+// inotify-tools, sqlite3, git, rsync, python3, python3-numpy, samba, smbclient, curl and restic.
 package main
 
 import (
@@ -47,6 +47,7 @@ var (
 	oldDir   = flag.Bool("old-dir", false, "write into directories that another machine has created")
 	flags    = flag.String("flags", "", "further flags for each dfsd of -bin")
 	keep     = flag.String("keep", "", "`directory` for the logs and the disk's requests of each trial")
+	diskDir  = flag.String("disk", "/var/tmp", "`directory` on a real disk, for the data of the training rows")
 	timeout  = flag.Duration("timeout", 30*time.Minute, "time limit of a trial")
 )
 
@@ -57,7 +58,7 @@ type benchmark struct {
 	measure     func(*trial)
 }
 
-var rows = slices.Concat(hardwareRows, folderRows, costRows, paceRows, syncRows, featureRows)
+var rows = slices.Concat(hardwareRows, folderRows, costRows, paceRows, syncRows, featureRows, trainingRows)
 
 // groups are names for several rows.
 var groups = map[string][]benchmark{
@@ -66,6 +67,7 @@ var groups = map[string][]benchmark{
 	"pace":     paceRows,
 	"sync":     syncRows,
 	"features": featureRows,
+	"training": trainingRows,
 }
 
 var hardwareRows = []benchmark{
@@ -258,7 +260,11 @@ func runTogether(a, b benchmark) bool {
 }
 
 func takesTurns(r benchmark) bool {
-	return slices.ContainsFunc(turnRows, func(other benchmark) bool { return other.name == r.name })
+	return r.isIn(turnRows) || r.isIn(trainingTurnRows)
+}
+
+func (r benchmark) isIn(list []benchmark) bool {
+	return slices.ContainsFunc(list, func(other benchmark) bool { return other.name == r.name })
 }
 
 // runRound adds one trial of each system to the tables.

@@ -42,11 +42,18 @@ func (t *resultTable) add(system string, figures []measurement) {
 	}
 }
 
-// print writes the median of each figure and its range. The first figure is also divided by that of the limit.
+// print writes the median of each figure and its range. The first figure is also divided by that of the limit. The last
+// columns divide the median of dfs by those of MooseFS and of the older version.
 func (t *resultTable) print(to io.Writer) {
 	w := tabwriter.NewWriter(to, 0, 0, 3, ' ', 0)
 	defer w.Flush()
-	fmt.Fprintf(w, "\n%s: %s\t%s\n", t.row.name, t.row.about, strings.Join(t.systems, "\t"))
+
+	rivals := slices.DeleteFunc(slices.Clone(t.systems), func(s string) bool { return s != "moosefs" && s != "base" })
+	fmt.Fprintf(w, "\n%s: %s\t%s", t.row.name, t.row.about, strings.Join(t.systems, "\t"))
+	for _, rival := range rivals {
+		fmt.Fprint(w, "\tdfs/", rival)
+	}
+	fmt.Fprintln(w)
 
 	line := func(label string, values map[string][]float64, unit float64) {
 		fmt.Fprint(w, "  ", label)
@@ -60,6 +67,9 @@ func (t *resultTable) print(to io.Writer) {
 				fmt.Fprintf(w, "\t%.4g (%.4g-%.4g)", median(v)/unit, slices.Min(v)/unit, slices.Max(v)/unit)
 			}
 		}
+		for _, rival := range rivals {
+			fmt.Fprint(w, "\t", ratioOfMedians(values["dfs"], values[rival]))
+		}
 		fmt.Fprintln(w)
 	}
 
@@ -69,6 +79,13 @@ func (t *resultTable) print(to io.Writer) {
 			line("the same, to "+limit, t.values[name], median(t.values[name][limit]))
 		}
 	}
+}
+
+func ratioOfMedians(a, b []float64) string {
+	if len(a) == 0 || len(b) == 0 || median(b) == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%.2f", median(a)/median(b))
 }
 
 // printSummary writes the medians of the headlines as a table for docs/performance.md, which shows no older version.

@@ -75,6 +75,9 @@ func runTrial(ctx context.Context) error {
 	if t.system == "tcp" {
 		measure = rawTCP
 	}
+	if found[0].isIn(gigabitRows) {
+		*mbit = gigabit
+	}
 
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed pipe must not prevent abortMounts
 	if err := prepareMounts(); err != nil {
