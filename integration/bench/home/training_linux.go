@@ -236,7 +236,7 @@ func importsNumpy(t *trial) {
 	d := t.startTraining(0)
 	lib := fileSet{dir: "lib"}
 	server := d.machines[onServer]
-	t.shell(server.mount, "mkdir lib && cp -aL "+debianNumpy+" lib/ && "+debianPython+" -m compileall -q lib")
+	t.shell(server.mount, "mkdir lib && cp -aL "+debianNumpy+" lib/") // with its bytecode
 	d.awaitDurable(server, lib)
 
 	dir := filepath.Join(d.machines[onClient].mount, lib.dir)
