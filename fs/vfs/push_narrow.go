@@ -2,7 +2,6 @@ package vfs
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"dfs/fs/coherence"
@@ -37,17 +36,17 @@ func (f *FS) isDistant(st *meta.Inode) bool {
 		m, err = v.ExtentsFrom(st.Ino, st.Size/2, 1)
 		return err
 	})
-	if err != nil || len(m) == 0 || !f.isRemote(m[0]) {
-		return false
-	}
+	return err == nil && len(m) > 0 && f.isRemote(m[0]) && f.roundTripTo(m[0]) >= distantRTT
+}
 
-	var rtts []time.Duration
-	for _, p := range m[0].Holders() {
-		if trip := f.opts.Distance(p); trip > 0 {
-			rtts = append(rtts, trip)
+// roundTripTo returns the round trip to the nearest other peer that stores e, or 0 if none is known.
+func (f *FS) roundTripTo(e extent.Extent) (shortest time.Duration) {
+	for _, p := range e.Holders() {
+		if trip := f.opts.Distance(p); trip > 0 && (shortest == 0 || trip < shortest) {
+			shortest = trip
 		}
 	}
-	return len(rtts) > 0 && slices.Min(rtts) >= distantRTT
+	return shortest
 }
 
 var _ readahead.Pusher = (*cachePusher)(nil)

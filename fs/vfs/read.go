@@ -24,10 +24,11 @@ const rereadsMax = 4
 // newReadAheadCache returns a cache of at most maxBytes. It fetches only while Run is running.
 func (f *FS) newReadAheadCache(maxBytes int64) *readahead.Cache {
 	return readahead.NewCache(readahead.Options{
-		Blocks:   f.blocks,
-		Self:     f.opts.Self,
-		MaxBytes: maxBytes,
-		Start:    f.background.start,
+		Blocks:    f.blocks,
+		Self:      f.opts.Self,
+		MaxBytes:  maxBytes,
+		RoundTrip: f.roundTripTo,
+		Start:     f.background.start,
 	})
 }
 

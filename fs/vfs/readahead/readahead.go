@@ -9,7 +9,8 @@
 //
 // The package knows extents, but no file's present map. Extents never change, so cached bytes are never stale.
 //
-// The lock order is Sequences.mu, Sequence.mu, Cache.mu. Only Options.Start is called under a lock.
+// The lock order is Sequences.mu, Sequence.mu, Cache.mu. Only Options.Start and Options.RoundTrip are called under a
+// lock.
 package readahead
 
 import (

@@ -54,9 +54,10 @@ const (
 func newReadAheadFixture(t *testing.T, extents int, aheadBytes int64) *readAheadFixture {
 	f := &readAheadFixture{}
 	f.cache = NewCache(Options{
-		Blocks:   &f.patternPeers,
-		Self:     cluster.PeerID{9},
-		MaxBytes: aheadBytes,
+		Blocks:    &f.patternPeers,
+		Self:      cluster.PeerID{9},
+		MaxBytes:  aheadBytes,
+		RoundTrip: func(extent.Extent) time.Duration { return f.roundTrip },
 		Start: func(fetch func()) bool {
 			f.fetches.Go(fetch)
 			return true
@@ -187,6 +188,52 @@ func TestOnlyForwardReadingIsReadAhead(t *testing.T) {
 			t.Errorf("%s: %d bytes travelled for %d", name, sent, requested)
 		}
 	}
+}
+
+// readRange reads the bytes from off to end in sequence.
+func (f *readAheadFixture) readRange(t *testing.T, off, end int64) {
+	const unit = 384 << 10
+	for ; off < end; off += unit {
+		f.read(t, off, int(min(unit, end-off)))
+	}
+}
+
+func TestScatteredTensorsFetchLittleMoreThanTheyNeed(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		const tensor, stride, tensors = 8<<20 + 4096, 21 << 20, 4
+		fixture := newReadAheadFixture(t, 32, 64<<20)
+		fixture.roundTrip = 200 * time.Microsecond
+		fixture.readRange(t, 0, 2<<20)
+		before := fixture.awaitSentBytes()
+
+		for _, i := range [tensors]int64{3, 1, 4, 2} {
+			fixture.readRange(t, i*stride, i*stride+tensor)
+		}
+
+		if ratio := float64(fixture.awaitSentBytes()-before) / (tensors * tensor); ratio > 1.3 {
+			t.Errorf("%.2f bytes travelled for each byte, want at most 1.3", ratio)
+		}
+	})
+}
+
+func TestJumpDoesNotSlowASequenceOnADistantLink(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		const start, roundTrip = 16 << 20, 15 * time.Millisecond
+		tripsAfter := func(firstBytes int64) time.Duration {
+			fixture := newReadAheadFixture(t, 8, 64<<20)
+			fixture.roundTrip = roundTrip
+			fixture.readRange(t, 0, firstBytes)
+			fixture.awaitSentBytes()
+
+			began := time.Now()
+			fixture.readRange(t, start, fixture.size())
+			return time.Since(began) / roundTrip
+		}
+
+		if got, want := tripsAfter(2<<20), tripsAfter(4096); got > want {
+			t.Errorf("%d round trips after a jump, and %d after a look at the header", got, want)
+		}
+	})
 }
 
 // Programs read two tracks, columns or halves of a file by turns. Each stream waits only for its first round trips, and

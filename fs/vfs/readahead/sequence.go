@@ -26,6 +26,11 @@ const (
 	// localDistanceMax is distanceMax for this peer's own disk. Bytes that wait longer leave the processor's caches.
 	localDistanceMax = 2 << 20
 
+	// A reader that has jumped gets 1/jumpDivisor of its sequence read ahead, but at least what a link of fastLinkRate
+	// bytes a second carries in one round trip.
+	jumpDivisor  = 8
+	fastLinkRate = 1 << 30
+
 	reorderSlackBytes = 4 << 20  // reads this far apart count as sequential, since the kernel reorders them
 	backwardSpanMax   = 12 << 20 // two successive parts of a backward walk span at most this
 )
@@ -35,7 +40,8 @@ const (
 // A program that walks backwards through a file reads each part forwards, so each part is a sequence. Its read-ahead
 // pauses before the part that was read last, because the program has those bytes already.
 type Sequence struct {
-	start int64 // offset at which the sequence began; it never changes
+	start     int64 // offset at which the sequence began; it never changes
+	afterJump bool  // the reader has left a steady sequence before this one; it never changes
 
 	mu                sync.Mutex
 	firstRead         int64 // size of the read that began it, which sequentialBytes lacks
@@ -104,6 +110,26 @@ func (s *Sequence) isSteady() (steady, narrow bool) {
 	return steady, steady && s.largestRead <= narrowBytes
 }
 
+// dueEndLocked returns the offset before which the steps of e are due.
+//
+// A program that has jumped, like one that loads the tensors of a model, will probably jump again, and leave the bytes
+// that were read ahead unused. So it gets only a small share of its sequence, unless the round trip needs more.
+func (s *Sequence) dueEndLocked(cache *Cache, e extent.Extent) int64 {
+	if !s.afterJump {
+		return s.readAheadEnd
+	}
+
+	var inFlight int64
+	if !cache.isLocal(e) {
+		trip := cache.opts.RoundTrip(e)
+		if trip == 0 {
+			return s.readAheadEnd
+		}
+		inFlight = int64(trip.Seconds() * fastLinkRate)
+	}
+	return min(s.readAheadEnd, s.nextOffset+max(StepBytes, s.sequentialBytes/jumpDivisor, inFlight))
+}
+
 // requestAhead starts to fetch the part of e that is due, unless this sequence has requested it before. It returns
 // false if a part of e is left, so that the extents after e must wait. local limits the distance to localDistanceMax.
 func (s *Sequence) requestAhead(
@@ -111,8 +137,9 @@ func (s *Sequence) requestAhead(
 ) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	dueEnd := s.dueEndLocked(cache, e)
 	if from := max(e.Off, s.nextOffset, s.requestedLocalEnd); local {
-		if until := min(s.readAheadEnd, s.nextOffset+localDistanceMax); from < min(e.End(), until) {
+		if until := min(dueEnd, s.nextOffset+localDistanceMax); from < min(e.End(), until) {
 			s.requestedLocalEnd = cache.fetchRange(ino, e, from, until, afterFetch)
 		}
 		return true
@@ -123,7 +150,7 @@ func (s *Sequence) requestAhead(
 	}
 
 	if from := max(e.Off, s.nextOffset, s.requestedEnd); from < e.End() {
-		s.requestedEnd = max(s.requestedEnd, cache.fetchRange(ino, e, from, s.readAheadEnd, afterFetch))
+		s.requestedEnd = max(s.requestedEnd, cache.fetchRange(ino, e, from, dueEnd, afterFetch))
 		return s.requestedEnd >= e.End()
 	}
 	return true

@@ -70,8 +70,9 @@ func (r *Sequences) findContinuedLocked(off int64) int {
 // many. If the read looks like the next part of a backward walk, the read-ahead pauses before the last part, whose
 // bytes the program already has.
 func (r *Sequences) beginLocked(off, end int64) *Sequence {
-	s := &Sequence{start: off, firstRead: end - off, nextOffset: end}
 	last := r.recent[0]
+	lastIsSteady, _ := last.isSteady()
+	s := &Sequence{start: off, afterJump: lastIsSteady || last.afterJump, firstRead: end - off, nextOffset: end}
 	next, sequentialBytes := last.progress()
 	if off < last.start && sequentialBytes >= seekSequentialBytes && next-off <= backwardSpanMax {
 		s.pauseFrom = last.start - StepBytes // steps are fetched whole
