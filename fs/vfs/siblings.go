@@ -34,6 +34,13 @@ const (
 	listedEntriesMax = 100_000 // larger directories are not listed
 	// A directory is listed only after one read for every entriesPerRead entries, which limits the wasted work.
 	entriesPerRead = 512
+
+	// A shuffled reader of more than predictorsMax directories would have them listed again and again. So each listed
+	// entry is a debt, which later reads repay, and nothing is listed while the debt exceeds listingDebtLimit.
+	listingDebtLimit    = 1024
+	listingDebtMax      = 8192 // one huge directory must not prevent listings for long
+	repaidByRead        = 2
+	repaidByFetchedRead = 64
 )
 
 // siblingPrefetcher fetches small files ahead.
@@ -46,6 +53,7 @@ type siblingPrefetcher struct {
 	predictors   []*siblingPredictor // the most recently used one is last
 	initialOrder int                 // the order with which a new predictor begins: the one used last
 	credit       int64               // in bytes; nothing is fetched unless it is positive
+	listingDebt  int64               // in directory entries
 	idleTimer    *time.Timer         // nil before the first read, and after reset
 }
 
@@ -79,7 +87,9 @@ func (s *siblingPrefetcher) prefetchAfter(v meta.View, st *meta.Inode, fetched b
 	predictor, prefetchPaidOff := s.takePredictor(dir)
 	if fetched {
 		s.addCredit(3 * (fetchCost + st.Size))
+		s.addListingDebt(-repaidByFetchedRead)
 	}
+	mayList := s.addListingDebt(-repaidByRead) <= listingDebtLimit
 	if predictor == nil {
 		return nil
 	}
@@ -98,10 +108,14 @@ func (s *siblingPrefetcher) prefetchAfter(v meta.View, st *meta.Inode, fetched b
 	}
 
 	if predictor.inos == nil {
+		if !mayList {
+			return nil
+		}
 		d, err := v.Stat(dir)
 		if err != nil || d.Size > min(listedEntriesMax, int64(predictor.reads)*entriesPerRead) {
 			return err
 		}
+		s.addListingDebt(d.Size)
 		if err := predictor.listDir(v); err != nil {
 			return err
 		}
@@ -153,6 +167,14 @@ func (s *siblingPrefetcher) addCredit(n int64) int64 {
 	return s.credit
 }
 
+// addListingDebt adds n, which may be negative, to the debt, and returns the sum.
+func (s *siblingPrefetcher) addListingDebt(n int64) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.listingDebt = min(max(0, s.listingDebt+n), listingDebtMax)
+	return s.listingDebt
+}
+
 // takePredictor returns the predictor of a directory for exclusive use until returnPredictor, or nil if another read
 // has it. prefetchPaidOff says that recent fetches were used.
 func (s *siblingPrefetcher) takePredictor(dir meta.Ino) (p *siblingPredictor, prefetchPaidOff bool) {
@@ -160,6 +182,7 @@ func (s *siblingPrefetcher) takePredictor(dir meta.Ino) (p *siblingPredictor, pr
 	defer s.mu.Unlock()
 	if s.idleTimer == nil {
 		s.credit = initialCredit
+		s.listingDebt = 0
 		s.idleTimer = time.AfterFunc(siblingIdleTimeout, s.reset)
 	}
 	s.idleTimer.Reset(siblingIdleTimeout)

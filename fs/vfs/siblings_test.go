@@ -29,16 +29,32 @@ type siblingFixture struct {
 	reader         *vfs.FS
 	texts          map[meta.Ino]string
 	fetches, views atomic.Int64 // views does not count those that answer requests
+	listed         atomic.Int64 // directory entries that those views have returned
 }
 
 type countedViews struct {
 	meta.Store
-	n *atomic.Int64
+	n, listed *atomic.Int64
 }
 
 func (c countedViews) At(index uint64) (meta.View, error) {
 	c.n.Add(1)
-	return c.Store.At(index)
+	v, err := c.Store.At(index)
+	if err != nil {
+		return nil, err
+	}
+	return countedListings{v, c.listed}, nil
+}
+
+type countedListings struct {
+	meta.View
+	listed *atomic.Int64
+}
+
+func (c countedListings) ListBare(dir meta.Ino, after meta.DirCursor, limit int) ([]meta.Dentry, error) {
+	entries, err := c.View.ListBare(dir, after, limit)
+	c.listed.Add(int64(len(entries)))
+	return entries, err
 }
 
 func runWithSiblings(t *testing.T, opts vfs.Options, test func(*testing.T, *siblingFixture)) {
@@ -50,7 +66,7 @@ func runWithSiblings(t *testing.T, opts vfs.Options, test func(*testing.T, *sibl
 			return nil
 		}
 		opts.Session = f.Meta.Session() + 1
-		f.reader = f.NewPlainFSOn(countedViews{f.Meta, &f.views}, f.Blocks,
+		f.reader = f.NewPlainFSOn(countedViews{f.Meta, &f.views, &f.listed}, f.Blocks,
 			coherencetest.SingleMount{Store: f.Meta}, opts)
 		runInBackground(t, f.reader)
 		synctest.Wait()
@@ -177,6 +193,29 @@ func TestSiblingPrefetchStopsWhenUnused(t *testing.T) {
 		}
 		if _, fetches := f.readFiles(pairs...); fetches > len(pairs)*5/4 {
 			t.Errorf("%d fetches for %d files", fetches, len(pairs))
+		}
+	})
+}
+
+func TestShuffledReadsCauseFewListings(t *testing.T) {
+	runWithSiblings(t, vfs.Options{}, func(t *testing.T, f *siblingFixture) {
+		var all []meta.Ino
+		for range 12 {
+			_, inos := f.createFolder(100, 1000)
+			all = append(all, inos...)
+		}
+		shuffled := slices.Clone(all[:1100])
+		rand.New(rand.NewPCG(1, 1)).Shuffle(len(shuffled), func(i, j int) {
+			shuffled[i], shuffled[j] = shuffled[j], shuffled[i]
+		})
+
+		f.readFiles(shuffled...)
+		if listed := int(f.listed.Load()); listed > 8*len(shuffled) {
+			t.Errorf("%d entries were listed for %d reads", listed, len(shuffled))
+		}
+
+		if trips, _ := f.readFiles(all[1100:]...); trips > 0.7 {
+			t.Errorf("%.2f round trips for each file in a row after the shuffled ones", trips)
 		}
 	})
 }
