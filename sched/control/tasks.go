@@ -44,6 +44,7 @@ func (t *taskHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "task/siblings", t.siblings)
 	handle(mux, "task/ended", t.awaitAnyEnded)
 	handle(mux, "task/cancel-all", t.cancelAll)
+	handle(mux, "task/cancel-owner", t.cancelOwner)
 	handle(mux, "task/close-batch", t.closeBatch)
 	handle(mux, link.SidecarVerb+"close-batch", t.closeLocalBatch)
 }

@@ -26,7 +26,7 @@ func (x *SubcommandFactory) taskCmd() *cobra.Command {
 		Long: `List and control the tasks that "dfsctl run" submitted.
 
 The cluster remembers the last 10,000 finished tasks. A task's output is kept only on the peer that ran it.`,
-	}, taskListCmd(), x.taskInfoCmd(), taskLogsCmd(), TaskWhyCmd(), withBatchFlag(taskCancelCmd(), x.cancelBatch),
+	}, taskListCmd(), x.taskInfoCmd(), taskLogsCmd(), TaskWhyCmd(), x.taskCancelCmd(),
 		withBatchFlag(taskRetryCmd(), retryBatch), taskMoveCmd(), withBatchFlag(taskWaitCmd(), x.waitBatch),
 		taskHistoryCmd(), taskStatsCmd(), x.taskBatchCmd())
 }
@@ -140,37 +140,6 @@ func formatEnding(t control.TaskInfo) string {
 		return t.Cause
 	}
 	return fmt.Sprintf("%s, exit code %d", t.Cause, *t.ExitCode)
-}
-
-func taskCancelCmd() *cobra.Command {
-	c := &cobra.Command{
-		Use:   "cancel ID",
-		Short: "cancel a task, and wait until it has stopped",
-		Args:  cobra.ExactArgs(1),
-		Long: `Cancel a task. Its program gets SIGTERM so that it can clean up, and is killed after 10 s or
---grace.
-
-If a task was cancelled because it depends on a failed one, cancel it again to keep a retry of the failed task from
-reviving it.`,
-		ValidArgsFunction: completeTask,
-	}
-
-	grace := human.Duration.Flag(c.Flags(), "grace", "",
-		"time between SIGTERM and SIGKILL, such as 30s; 0s kills at once")
-	c.RunE = func(c *cobra.Command, args []string) error {
-		req := control.TaskName{ID: args[0]}
-		if *grace != "" {
-			d, err := parseOptionalDuration(*grace)
-			if err != nil {
-				return err
-			}
-			req.Grace = &d
-		}
-		return callAndPrint(c, "task/cancel", req, func(w io.Writer, t control.TaskInfo) {
-			fmt.Fprintf(w, "%s is %s\n", t.ID, t.State)
-		})
-	}
-	return c
 }
 
 func taskMoveCmd() *cobra.Command {
