@@ -72,6 +72,7 @@ func TestPublicSocketLimitsVerbsByUser(t *testing.T) {
 	}{
 		{0, "/v1/status", "amber-otter"}, {0, "/v1/locks", `"schema":1`}, {65534, "/v1/status", "amber-otter"},
 		{65534, "/v1/locks", "with sudo"}, {65534, "/v1/stop", "with sudo"}, {65534, "/debug/pprof/", "with sudo"},
+		{65534, "/debug/pprof/mutex", "with sudo"}, {65534, "/debug/pprof/block", "with sudo"},
 		{65534, "/v1/locks " + admintest.File, `"schema":1`}, {65534, "/v1/stat " + admintest.File, `"uid":65534`},
 		{65533, "/v1/stat " + admintest.File, "with sudo"}, {65534, "/v1/stat /none", "with sudo"},
 		{65533, "/v1/du " + admintest.File, "cannot do that"}, // it is admitted, and the fake has no handler
