@@ -205,8 +205,8 @@ func (f *File) TakeFlush(opts FlushOptions) *Flush {
 // limit maxBytes, TakeFullWindow flushes the whole buffer. It returns nil if there is nothing to flush, or if enough
 // flushes are in progress.
 func (f *File) TakeFullWindow(maxBytes int64) *Flush {
-	// After a failure, older changes wait for their retry, and a window must not pass them.
-	if f.failures > 0 || len(f.retries) > 0 {
+	// After a failure, older changes wait for their retry, and a window must not pass them. A tail is older too.
+	if f.failures > 0 || len(f.retries) > 0 || len(f.buffered.tail) > 0 {
 		return nil
 	}
 	if w, full := f.buffered.bytes.nextWindow(); full && f.storingFlushes() < flushesMax {
@@ -266,7 +266,7 @@ func (f *File) startFlush(fl *Flush) *Flush {
 	// The earlier flushes are committed first, so the file will have grown by their bytes.
 	fl.expectedSize = f.committedSize
 	for _, earlier := range f.flushes {
-		fl.expectedSize = max(fl.expectedSize, earlier.end)
+		fl.expectedSize = max(fl.expectedSize+int64(len(earlier.tail)), earlier.end)
 	}
 
 	runs := fl.bytes.allRuns()
