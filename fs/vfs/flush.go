@@ -212,21 +212,51 @@ func (f *FS) makeBufferRoom(ctx context.Context, n *node, bytes int64) error {
 }
 
 // awaitWindows reports whether the buffers have room for a write to n. If the flushes of n's full windows take that
-// room, it waits for them first.
-func (f *FS) awaitWindows(ctx context.Context, n *node, bytes int64) (fits bool, err error) { // the size is unknown
+// room, it waits until they have freed enough of it, and returns their error if they fail.
+func (f *FS) awaitWindows(ctx context.Context, n *node, bytes int64) (fits bool, err error) {
 	for {
 		n.mu.Lock()
-		fits = n.file.Cost()+bytes <= f.opts.FileBytes && f.bufferedBytes()+bytes <= f.opts.DirtyBytes
-		if fits || !n.file.Streaming() {
+		if f.fitsLocked(n, bytes) {
+			n.mu.Unlock()
+			return true, nil
+		}
+		progress := n.flushProgress.C()
+		n.mu.Unlock()
+
+		f.flushFullWindows(n) // each placed window makes way for another
+
+		n.mu.Lock()
+		fits = f.fitsLocked(n, bytes)
+		last := n.file.StreamingFlush()
+		if fits || last == nil {
 			n.mu.Unlock()
 			return fits, nil
 		}
-		last := n.expediteFlushLocked()
+		if n.file.AwaitsNextWindow() {
+			n.expediteFlushLocked()
+		}
 		n.mu.Unlock()
-		if err := n.waitForFlush(ctx, last); err != nil {
+
+		if err := await(ctx, progress); err != nil {
+			return false, err
+		}
+
+		n.mu.Lock()
+		_, err = last.Ended()
+		n.mu.Unlock()
+		if err != nil {
 			return false, err
 		}
 	}
+}
+
+// fitsLocked reports whether the buffers have room for a write to n. The caller holds n.mu.
+func (f *FS) fitsLocked(n *node, bytes int64) bool {
+	return n.file.Fits(bytes, writeback.BufferLimits{
+		File:      f.opts.FileBytes,
+		Mount:     f.opts.DirtyBytes,
+		MountUsed: f.bufferedBytes(),
+	})
 }
 
 // flushLargest flushes the file with the most buffered bytes. If that fails, it tries the next largest, and so on. If

@@ -167,6 +167,10 @@ func (f *FS) stepFlush(run *flushRun, answer writeback.ActionResult) {
 		f.renewSpool(n)
 	}
 
+	if _, placed := answer.(writeback.PayloadPlacementResult); placed { // a write may be waiting for that
+		n.flushProgress.Send()
+	}
+
 	switch a := run.nextAction.(type) {
 	case writeback.AwaitFlush:
 		if !waited { // the flush before this one may be waiting to share its commit

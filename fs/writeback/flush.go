@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	flushesMax = 4       // maximum flushes of one file that run in parallel in the background
+	flushesMax = 4       // maximum flushes of one file that store their bytes in parallel in the background
 	tailMax    = 1 << 19 // maximum appended bytes in one commit
 
 	// busyMax is the longest time for which a change stays unflushed while the file is written continuously. For a
@@ -215,8 +215,14 @@ func (f *File) TakeFullWindow(maxBytes int64) *Flush {
 		if len(f.liveRecords) > 0 {
 			return f.TakeFlush(FlushOptions{})
 		}
+
+		// A stream replaces each flush at once, so FlushDue would never find room for its writes outside full windows.
+		if !f.firstChange.IsZero() && f.lastChange.Sub(f.firstChange) >= busyMax {
+			return f.TakeFlush(FlushOptions{})
+		}
+
 		fl := f.takeWindow(w)
-		fl.mayJoinNext = f.Cost()-f.buffered.cost()+WindowBytes < maxBytes // the next window must have room
+		fl.mayJoinNext = f.sharedCommitCost()+WindowBytes < maxBytes // the next window must have room
 		return fl
 	}
 

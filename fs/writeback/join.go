@@ -2,13 +2,14 @@ package writeback
 
 import (
 	"maps"
+	"slices"
 	"time"
 )
 
 // The flushes of a stream share a commit. Every commit syncs the stores and the log, and a hard disk takes as long for
 // each sync as for writing a window. So when the flush of a full window has placed its bytes, it waits for the next
 // flush, and joins it. The result is like one flush that took all these bytes at once. A flush for which a caller waits
-// never joins a later one.
+// never joins a later one. While one commit is synced and proposed, the windows of the next one are being placed.
 
 // joinWaitMax is the longest time for which placed bytes wait for later flushes.
 const joinWaitMax = time.Second
@@ -24,19 +25,70 @@ func (f *File) ExpediteLastFlush() *Flush {
 	return last
 }
 
-// Streaming reports whether the newest flush is that of a full window, and less than a window is still buffered.
-// Waiting for the flushes in progress then frees nearly all memory of the file, without an extra commit.
-func (f *File) Streaming() bool {
-	n := len(f.flushes)
-	return n > 0 && f.flushes[n-1].isWindow && !f.flushes[n-1].ended && f.buffered.cost() < WindowBytes
+// StreamingFlush returns the newest flush if full windows are on their way, and that flush has not failed. Otherwise it
+// returns nil. A write that finds the buffer full then needs no flush of its own, because the windows will make room.
+func (f *File) StreamingFlush() *Flush {
+	if !slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return fl.isWindow }) {
+		return nil
+	}
+	if last := f.flushes[len(f.flushes)-1]; !last.ended {
+		return last
+	}
+	return nil
 }
 
-// storingFlushes returns the number of flushes in progress. A flush that only waits to join the next does not count.
-func (f *File) storingFlushes() int {
-	if len(f.flushes) > 0 && f.flushes[0].mayJoinNext && f.flushes[0].try.bytesPlaced {
-		return len(f.flushes) - 1
+// AwaitsNextWindow reports whether all flushes in progress only wait to join a later one. A write that waits for room
+// must then call ExpediteLastFlush, because that window would never come.
+func (f *File) AwaitsNextWindow() bool {
+	return !slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return !fl.mayJoinNext || !fl.try.bytesPlaced })
+}
+
+// BufferLimits are the limits on the memory of uncommitted bytes.
+type BufferLimits struct {
+	File, Mount int64
+	MountUsed   int64 // by all files, including the one that is asked
+}
+
+// Fits reports whether the buffers have room for a write of the given cost. The link would be idle while placed windows
+// are synced and committed. So they do not count against the file's limit, as long as a quarter of the mount's buffers
+// stays free for other files.
+func (f *File) Fits(cost int64, limits BufferLimits) bool {
+	fileUsed := f.Cost() + cost
+	mountUsed := limits.MountUsed + cost
+	if fileUsed <= limits.File {
+		return mountUsed <= limits.Mount
 	}
-	return len(f.flushes)
+
+	for _, fl := range f.flushes {
+		if fl.isPlaced() {
+			fileUsed -= fl.cost()
+		}
+	}
+	return fileUsed <= limits.File && mountUsed <= limits.Mount-limits.Mount/4
+}
+
+// isPlaced reports whether the flush shares a commit, and the peers have its bytes.
+func (fl *Flush) isPlaced() bool { return fl.try.bytesPlaced && !fl.ended }
+
+// storingFlushes returns the number of flushes in progress, without the placed windows.
+func (f *File) storingFlushes() (count int) {
+	for _, fl := range f.flushes {
+		if !fl.isPlaced() {
+			count++
+		}
+	}
+	return count
+}
+
+// sharedCommitCost returns the memory of the newest flush, and of the earlier ones that wait to share its commit.
+func (f *File) sharedCommitCost() (cost int64) {
+	for i, fl := range slices.Backward(f.flushes) {
+		if i < len(f.flushes)-1 && !fl.mayJoinNext {
+			break
+		}
+		cost += fl.cost()
+	}
+	return cost
 }
 
 // awaitOrJoinNext returns the next action of the oldest flush, whose bytes are placed. That is a wait for the next
