@@ -25,6 +25,8 @@ func TestSimNoticesBrokenRules(t *testing.T) {
 		{ForgetRecords, Options{Crashes: true}},
 		{ForgetRevoke, Options{Crashes: true}},
 		{SkipSync, Options{Blackouts: true}},
+		{SkipSync, Options{Streams: true}},
+		{NeverExpedite, Options{Streams: true}},
 		{IgnoreOtherWrites, Options{Rivals: true}},
 		{IgnoreTruncations, Options{Rivals: true}},
 		{RaceAlways, Options{Rivals: true, Steps: 4000}},

@@ -65,6 +65,15 @@ type runningFlush struct {
 	proposal *proposal // with Options.Raft: the op for which it waits
 }
 
+// isWaiting reports whether the flush waits for another one.
+func (f *runningFlush) isWaiting() bool {
+	switch f.action.(type) {
+	case writeback.AwaitFlush, writeback.AwaitFlushWithTimeout:
+		return true
+	}
+	return false
+}
+
 // restart starts a daemon that has only the journal.
 func (m *mount) restart() {
 	m.file = &writeback.File{Ino: m.ino}
@@ -98,6 +107,7 @@ func (m *mount) releaseOverlays() {
 // flush starts a flush of all changes. It returns nil if there are none.
 func (m *mount) flush(opts writeback.FlushOptions) *runningFlush {
 	fl := m.file.TakeFlush(opts)
+	m.file.ExpediteLastFlush()
 	if fl == nil {
 		return nil
 	}
@@ -116,11 +126,9 @@ func (m *mount) trackFlush(fl *writeback.Flush) *runningFlush {
 // stepFlush either carries out the action of a flush, or passes its result to File.Step. These are separate steps, so
 // that other events can come between them.
 func (m *mount) stepFlush(flush *runningFlush) {
-	if flush.begun && flush.result == nil {
-		if _, waits := flush.action.(writeback.AwaitFlush); !waits {
-			flush.result = m.performAction(flush)
-			return
-		}
+	if flush.begun && flush.result == nil && !flush.isWaiting() {
+		flush.result = m.performAction(flush)
+		return
 	}
 
 	flush.begun = true
@@ -150,7 +158,7 @@ func (m *mount) stepFlush(flush *runningFlush) {
 
 	m.flushes = slices.DeleteFunc(m.flushes, func(o *runningFlush) bool { return o == flush })
 	m.disk.discard(end.Discard)
-	if !m.opts.Blackouts {
+	if !m.opts.Blackouts && !m.opts.Streams {
 		m.disk.sync() // as peers do by themselves
 	}
 	if m.opts.Break == ReleaseEarly {
@@ -211,7 +219,9 @@ func (m *mount) performAction(flush *runningFlush) writeback.ActionResult {
 		if a.RestartMark <= m.disk.restarts {
 			outcome.Restarted = onlyPeer
 		}
-		m.disk.sync()
+		if m.opts.Break != SkipSync {
+			m.disk.sync()
+		}
 		return writeback.SyncResult{Outcome: outcome}
 	case writeback.ProposeCommit:
 		if m.opts.Break == RaceAlways {
@@ -321,6 +331,9 @@ func (s *sim) recordApplied(op meta.Commit) {
 	if s.opts.Rivals {
 		s.checkRivals(op)
 	}
+	if s.opts.Streams {
+		s.checkStreamCommit(op)
+	}
 }
 
 // proposeAndLoseAnswer returns an unknown outcome for op. The op is applied now, before this mount's next op, or never.
@@ -429,6 +442,7 @@ func (m *mount) renewSession() {
 func (m *mount) finishFlushes() {
 	wereEnded := m.faultsEnded
 	m.faultsEnded = true
+	m.file.ExpediteLastFlush()
 	for tries := 0; m.fault == "" && (m.file.Unflushed() || len(m.flushes) > 0); tries++ {
 		if len(m.flushes) == 0 {
 			m.flush(writeback.FlushOptions{})
@@ -444,33 +458,36 @@ func (m *mount) finishFlushes() {
 }
 
 // read returns the file as programs on this mount see it. ok is false if that is not known yet.
-func (m *mount) read() (c fileContent, ok bool) {
+func (m *mount) read() (c fileContent, ok bool) { return m.readRegion(m.region) }
+
+// readRegion is read for any region of the file.
+func (m *mount) readRegion(region writeback.Range) (c fileContent, ok bool) {
 	st, err := m.view.Stat(m.ino)
 	if err != nil || !m.file.Unambiguous(st.Changed) {
 		return c, false
 	}
-	overlay, ok := m.file.Overlay(m.view.Index(), st, m.region.Off, m.size())
+	overlay, ok := m.file.Overlay(m.view.Index(), st, region.Off, region.End-region.Off)
 	if !ok {
 		return c, false
 	}
 
-	data := m.committedBytes(m.view, st.Size)
+	data := m.committedBytes(region, m.view, st.Size)
 	for _, p := range overlay.Committed {
-		m.copyRange(data, p)
+		m.copyRange(region, data, p)
 	}
 
-	overlay.CopyUncommitted(m.region.Off, data)
+	overlay.CopyUncommitted(region.Off, data)
 	m.file.Stat(m.view.Index(), &st)
 	m.report.Reads++
-	return fileContent{max(0, st.Size-m.region.Off), string(data), st.Mode}, true
+	return fileContent{max(0, st.Size-region.Off), string(data), st.Mode}, true
 }
 
-// committedBytes returns the region as it is in v, where the file has the given size.
-func (m *mount) committedBytes(v meta.View, size int64) []byte {
-	data := make([]byte, m.size())
-	list, _ := v.Extents(m.ino, m.region.Off, m.size())
+// committedBytes returns a region as it is in v, where the file has the given size.
+func (m *mount) committedBytes(region writeback.Range, v meta.View, size int64) []byte {
+	data := make([]byte, region.End-region.Off)
+	list, _ := v.Extents(m.ino, region.Off, int64(len(data)))
 	for _, e := range list {
-		m.copyRange(data, writeback.ExtentRange{
+		m.copyRange(region, data, writeback.ExtentRange{
 			Range:  writeback.Range{Off: e.Off, End: min(e.ValidEnd(), size)},
 			Extent: e,
 		})
@@ -479,8 +496,8 @@ func (m *mount) committedBytes(v meta.View, size int64) []byte {
 }
 
 // copyRange copies the bytes of p into data, which holds the region.
-func (m *mount) copyRange(data []byte, p writeback.ExtentRange) {
-	from, to := max(p.Off, m.region.Off), min(p.End, m.region.End)
+func (m *mount) copyRange(region writeback.Range, data []byte, p writeback.ExtentRange) {
+	from, to := max(p.Off, region.Off), min(p.End, region.End)
 	if from >= to {
 		return
 	}
@@ -489,5 +506,5 @@ func (m *mount) copyRange(data []byte, p writeback.ExtentRange) {
 		m.fail("an extent of the file is lost")
 		return
 	}
-	copy(data[from-m.region.Off:to-m.region.Off], bytes[from-p.Extent.Off:])
+	copy(data[from-region.Off:to-region.Off], bytes[from-p.Extent.Off:])
 }

@@ -337,9 +337,9 @@ func (m *mount) readForMerge(merge writeback.PageMerge, index uint64) writeback.
 		return at
 	}
 
-	data := m.committedBytes(v, st.Size)
+	data := m.committedBytes(m.region, v, st.Size)
 	for _, r := range overlay.Committed {
-		m.copyRange(data, r)
+		m.copyRange(m.region, data, r)
 	}
 	for _, r := range merge.Pages {
 		at.Ranges = append(at.Ranges, data[r.Off:r.End])

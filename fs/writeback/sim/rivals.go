@@ -275,7 +275,7 @@ func (s *sim) compareSlots() {
 	defer v.Close()
 	st, _ := v.Stat(s.ino)
 
-	data := m.committedBytes(v, st.Size)
+	data := m.committedBytes(m.region, v, st.Size)
 	for slot, want := range s.slots {
 		if got := binary.BigEndian.Uint32(data[int64(slot)*s.slotBytes():]); got != want {
 			s.fail("slot %d has write %d, want %d", slot, got, want)

@@ -32,6 +32,8 @@
 // With Options.Rivals both mounts write to the same bytes, and truncate the file. Late writes must never replace newer
 // bytes, and go into conflict copies instead.
 //
+// With Options.Streams one program writes a file of many windows, whose flushes overlap and share their commits.
+//
 // With Options.Raft there are three mounts, and each has a real raft.Core and log. Their messages carry the ops of the
 // flushes, the kernels' acknowledgements, the leases and the releases, and these drive each coherence.Core. Meanwhile
 // leaders change, messages are lost, peers are cut off or crash, and snapshots are installed. The programs and the
@@ -79,6 +81,7 @@ const (
 	IgnoreCollisions   BrokenRule = "a merge does not look at the other mount's bytes"
 	ForgetUnseenWrites BrokenRule = "the next daemon does not learn which writes the kernel's pages lack"
 	RepeatBlindly      BrokenRule = "the next daemon repeats writes whatever other mounts have written since"
+	NeverExpedite      BrokenRule = "a write waits for room while the windows wait for that write"
 	IgnoreLease        BrokenRule = "a mount answers without a lease"
 )
 
@@ -98,6 +101,7 @@ type Options struct {
 	Mapped      bool // with Shared: they do so through memory maps, see pages.go
 	Rivals      bool // both mounts write to the same bytes, see rivals.go
 	Crowded     bool // with Rivals: they write to only 512 bytes, truncate often, and seldom lose their leases
+	Streams     bool // one mount writes whole windows, see stream.go
 	// Raft makes the log real, see raft.go. Crashes then causes all faults of package rafttest. A seed repeats only if
 	// the caller fixes the election timeouts, see raft.Core.
 	Raft          bool
@@ -107,7 +111,7 @@ type Options struct {
 	TinyFile      bool // the file is often so small that it lives in its inode
 	LoggedExtents bool // small synced writes often travel in their commits
 	Break         BrokenRule
-	Steps         int          // default 400; with Raft 6000
+	Steps         int          // default 400; with Streams 1000, with Raft 6000
 	Trace         func(string) // receives every event
 }
 
@@ -128,6 +132,8 @@ type Report struct {
 	Inline      int // times that the bytes went to the inode
 	Shortened   int // ends that a blackout has taken
 	Logged      int // commits that carried an extent
+	Joins       int // commits of several windows
+	Overlaps    int // writes beyond the file's limit, while earlier windows were synced or committed
 
 	// With Options.Raft:
 	Raft            rafttest.Counts
@@ -153,6 +159,7 @@ type sim struct {
 	starved     []*extent.Extent         // the first extent of each commit that may pass over newer writes
 	wordValues  map[[wordBytes]byte]bool // with Options.Mapped: all values that programs have stored in the shared word
 	changes     []meta.Change            // with Options.Shared: the changes of the log since the set-up
+	stream      *streamModel             // see Options.Streams
 	faultsEnded bool                     // there are no more faults
 	fault       string
 	report      Report
@@ -170,6 +177,9 @@ func Run(opts Options) Report {
 		opts.Steps = 400
 		if opts.Raft {
 			opts.Steps = raftSteps
+		}
+		if opts.Streams {
+			opts.Steps = streamSteps
 		}
 	}
 
@@ -207,6 +217,8 @@ func (s *sim) run() {
 		}
 	case opts.Rivals:
 		programs = append(programs, s.rivalProgram(s.mounts[0]), s.rivalProgram(s.mounts[1]))
+	case opts.Streams:
+		programs = append(programs, s.streamProgram())
 	case opts.Appends:
 		for _, m := range s.mounts {
 			programs = append(programs, s.appendProgram(m))
@@ -225,6 +237,8 @@ func (s *sim) run() {
 		s.settleMapped()
 	case opts.Shared:
 		s.settleShared()
+	case opts.Streams:
+		s.settleStream()
 	default:
 		s.settle()
 	}
@@ -373,6 +387,11 @@ func (s *sim) settle() {
 		}
 	}
 
+	s.checkOrphans()
+}
+
+// checkOrphans expects that no unneeded extent is stored.
+func (s *sim) checkOrphans() {
 	if n := s.disk.countOrphans(s.mounts[0].session, s.mounts[1].session); n > 0 {
 		s.fail("%d extents are stored that no file needs", n)
 	}

@@ -51,6 +51,9 @@ var historyKinds = []struct {
 	{"CrowdedRivalsAndFaults", Options{Rivals: true, Crowded: true, Faults: true}},
 	{"Appends", Options{Appends: true}},
 	{"AppendsAndFaults", Options{Appends: true, Faults: true}},
+	{"Streams", Options{Streams: true}},
+	{"StreamsAndFaults", Options{Streams: true, Faults: true, PowerCuts: true}},
+	{"StreamsEverything", Options{Streams: true, Faults: true, PowerCuts: true, Crashes: true, SessionEnds: true}},
 	{"Raft", Options{Raft: true, Faults: true}},
 	{"RaftShared", Options{Raft: true, Shared: true, Crashes: true}},
 	{"RaftEverything",
@@ -98,6 +101,8 @@ func historyCount(opts Options) int {
 		return *runs
 	case opts.Raft:
 		return testenv.ByTier(1, 2, 400)
+	case opts.Streams:
+		return testenv.ByTier(1, 4, 400)
 	}
 	return testenv.ByTier(2, 25, 5000)
 }
@@ -106,7 +111,10 @@ func historyCount(opts Options) int {
 func TestSim(t *testing.T) {
 	for _, kind := range historyKinds {
 		t.Run(kind.name, func(t *testing.T) {
-			if !kind.opts.Raft {
+			if kind.opts.Streams && *runs == 0 {
+				testenv.NeedAll(t, "copies hundreds of megabytes")
+			}
+			if !kind.opts.Raft && !kind.opts.Streams {
 				t.Parallel()
 			}
 
@@ -137,6 +145,8 @@ func TestSim(t *testing.T) {
 				sum.Collisions += r.Collisions
 				sum.Repeats += r.Repeats
 				sum.Truncations += r.Truncations
+				sum.Joins += r.Joins
+				sum.Overlaps += r.Overlaps
 				sum.Raft.Add(r.Raft)
 
 				if r.Fault != "" {
@@ -166,6 +176,9 @@ func TestSim(t *testing.T) {
 			}
 			if kind.opts.Rivals && n >= 25 && sum.Truncations == 0 {
 				t.Error("no rival has truncated the file")
+			}
+			if kind.opts.Streams && n >= 25 && min(sum.Joins, sum.Overlaps) == 0 {
+				t.Errorf("%d commits were shared, and %d writes overlapped one", sum.Joins, sum.Overlaps)
 			}
 			if kind.opts.Mapped && n > 1 {
 				checkMappedReached(t, kind.opts, n, sum)
