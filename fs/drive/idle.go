@@ -2,6 +2,7 @@ package drive
 
 import (
 	"context"
+	"os"
 	"runtime"
 	"time"
 
@@ -13,6 +14,10 @@ import (
 const (
 	giveUpTimeout  = time.Minute     // time limit for ending all delegations before a rest
 	catchUpTimeout = 2 * time.Second // a resting peer that cannot catch up in this time counts as without a lease
+
+	// An open file above this size keeps its mount from going idle, which would drop its pages. A program may be using
+	// them without any request, as with a mapped model. A lease costs a laptop or an off-site peer more than the pages.
+	largeFileBytes = 64 << 20
 )
 
 // IdlePolicy implements raft.IdlePolicy.
@@ -47,6 +52,9 @@ func (d *Mount) prepareIdle(ctx context.Context) bool {
 		return false
 	}
 	if runtime.GOOS != "linux" && len(d.FS.OpenInodes()) > 0 { // programs may watch open directories for changes
+		return false
+	}
+	if d.FS.HasOpenFileOver(largeFileBytes) && !d.Config.OffSite && !hasBattery(os.DirFS(powerSupplies)) {
 		return false
 	}
 

@@ -98,6 +98,7 @@ type Config struct {
 	WhenCutOff string             // wait, fail or read; "" fail
 	CutOff     time.Duration      // how long operations wait for the cluster; 0: the default
 	RestAfter  time.Duration      // see coherence.Options.RestAfter
+	OffSite    bool               // the peer gets its replicas later, over a slow link
 	KeepMount  bool               // after a failure the dead mount stays in place, because another daemon replaces it
 	Holder     *holder.DaemonLink // keeps the mount for the next daemon; nil: it ends with this one
 	Identity   string             // see fuse.Options

@@ -225,6 +225,7 @@ func (c *Config) mountConfig() drive.Config {
 		Guard:      c.Guard,
 		OldKernel:  c.OldKernel,
 		RestAfter:  c.idleAfter(),
+		OffSite:    c.CopyLater > 0,
 		Kernel:     c.Machine.Kernel,
 		IDs:        c.IDs,
 		Holder:     c.Holder,
