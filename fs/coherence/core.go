@@ -49,9 +49,10 @@ type ReadDecision struct {
 // Core records which changes one mount's kernel has acknowledged. It is not safe for concurrent use.
 type Core struct {
 	session uint64
-	// cacheEmpty is true from the moment at which the kernel has dropped its whole cache until the mount gets its next
-	// lease. Nothing is cached in that time.
+	// cacheEmpty is true from the moment at which the kernel has dropped its cache until the mount gets its next lease.
+	// In that time the kernel has nothing to answer from without a request.
 	cacheEmpty bool
+	kept       keptCache
 	applied    uint64
 	acked      lease.LogIndexSet // changes that the kernel has acknowledged
 	released   lease.LogIndexSet
@@ -127,13 +128,18 @@ func NewCore(session, applied uint64) *Core {
 		marks:        new(LongTTLDentryTable),
 		nameRequests: map[meta.Ino][]meta.NameChange{},
 	}
-	core.Reset(applied)
+	core.restartAt(applied)
 	return core
 }
 
 // Reset restarts Core at index, with an empty kernel cache. Core does not learn what the changes up to
 // index were.
 func (m *Core) Reset(index uint64) {
+	m.DistrustPages()
+	m.restartAt(index)
+}
+
+func (m *Core) restartAt(index uint64) {
 	m.applied = index
 	m.barrier = index
 	m.acked = lease.NewLogIndexSet(index, nil)
@@ -253,6 +259,12 @@ func (m *Core) addChange(pending *pendingChange, c meta.Change) {
 
 	if len(c.Names) > 0 {
 		m.nameChanges.Add(1)
+	}
+
+	if m.cacheEmpty {
+		for _, d := range c.Data { // also this mount's own changes, which cause no notify
+			m.kept.outdatePages(d.Ino)
+		}
 	}
 
 	affectsLongName := m.outdatesLongName(c)

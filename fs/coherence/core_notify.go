@@ -7,11 +7,12 @@ import (
 	"dfs/fs/meta"
 )
 
-// queueNotify queues n for the kernel; pending is acknowledged only after n is done. Without a lease, the kernel's
-// cache is empty, so nothing needs to be dropped. A notify could even block then, behind a request that waits for the
-// lease. So without a lease, notifies are skipped.
+// queueNotify queues n for the kernel; pending is acknowledged only after n is done. Without a lease, the kernel
+// answers nothing from its cache. A notify could even block then, behind a request that waits for the lease. So without
+// a lease, notifies are skipped.
 func (m *Core) queueNotify(pending *pendingChange, n Notify) {
 	if m.cacheEmpty {
+		m.kept.noteSkipped(n)
 		return
 	}
 
@@ -83,13 +84,15 @@ func (m *Core) completeNotify(n *pendingNotify) {
 // LeaseGranted reports that there is a lease. From now on the kernel may cache answers.
 func (m *Core) LeaseGranted() { m.cacheEmpty = false }
 
-// CachesDropped reports that the lease was lost and the kernel's caches are empty. All applied changes are now
-// acknowledged, and later ones are acknowledged at once until the next lease.
+// CachesDropped reports that the lease was lost and the kernel's caches are empty, except for the parts that
+// core_kept.go names. All applied changes are now acknowledged, and later ones are acknowledged at once until the next
+// lease.
 func (m *Core) CachesDropped() {
 	m.cacheEmpty = true
 	for id, n := range m.notifies {
 		if !n.obsolete {
 			n.change.openNotifies--
+			m.kept.noteSkipped(n.Notify)
 		}
 		delete(m.notifies, id)
 	}

@@ -73,6 +73,10 @@ type Options struct {
 	Early         bool          // the peer is not ready yet: ignore leases until Driver.Serve is called
 	Log           *slog.Logger
 
+	// InUse reports whether a file is open, is being opened, or has changes that the log lacks. The pages of other
+	// files outlive a lease. If InUse is nil, no pages do.
+	InUse func(meta.Ino) bool
+
 	Stretch func(time.Duration) time.Duration // lengthens a wait on slow machines and links; may be nil
 
 	// Rest gives up the lease, see driver_idle.go; nil: the mount never goes idle. After Rest has returned,
@@ -117,6 +121,7 @@ type Driver struct {
 	pushes           pushTable
 	oldPageSets      []*inodesWithStalePages
 	idle             idleState
+	seal             sealState
 	awaitingServe    bool                    // Options.Early is set, and Serve has not been called yet
 	newestLeaseEnd   time.Duration           // end of the newest granted lease, even if it is still ignored; 0 none
 	leaseEnd         time.Duration           // end of the lease under which the mount answers; 0 none
@@ -198,6 +203,7 @@ func (d *Driver) Applied(changes ...meta.Change) {
 	d.mu.Lock()
 	prepared := d.core.prepared != nil
 	d.core.Apply(changes...)
+	d.expireIfNamesOutdated()
 	d.reportRenames(changes)
 	d.reportSettledRenames()
 	d.pushes.markChangedStale(changes)
@@ -239,6 +245,7 @@ func (d *Driver) reportSettledRenames() {
 func (d *Driver) Prepared(id uint64, changes ...meta.Change) {
 	d.mu.Lock()
 	d.core.Prepare(changes...)
+	d.expireIfNamesOutdated()
 	d.pushes.markChangedStale(changes)
 	d.preparedID = id
 	d.mu.Unlock()
@@ -295,7 +302,7 @@ func (d *Driver) notifyNow() (moreLeft bool) {
 			d.dueNotifies = append(d.dueNotifies, n)
 		}
 	}
-	return len(d.dueNotifies) > 0 || d.mustDropCaches
+	return len(d.dueNotifies) > 0 || d.mustDropCaches || len(d.core.kept.outdatedFiles) > 0
 }
 
 // reportAcks passes the acknowledged changes to the leader (Options.Acked), if there are new ones.
@@ -328,6 +335,7 @@ func (d *Driver) Reset(index uint64) {
 		d.kernel.NoteRenamed(meta.FileChangeEvent{})
 	}
 	d.loseLease()
+	d.stopKeepingNames()
 	d.mu.Unlock()
 	d.wakeRun()
 }

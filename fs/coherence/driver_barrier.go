@@ -21,8 +21,12 @@ type DirBarrierController interface {
 
 // DirsUntil implements DirBarrierController.
 func (d *Driver) DirsUntil() time.Duration {
-	until, _ := d.LeaseUntil()
-	return max(0, until-DeliverySlack)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.seal.begunFor == d.leaseEnd {
+		return 0
+	}
+	return max(0, d.leaseEnd-DeliverySlack)
 }
 
 // InheritListings implements DirBarrierController.

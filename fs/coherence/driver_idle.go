@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/cluster/lease"
+	"dfs/fs/meta"
 	"dfs/net/clock"
 )
 
@@ -14,6 +15,7 @@ import (
 // The mount first empties its kernel's cache, while it still has the lease and answers as usual. If a request arrives
 // meanwhile, the attempt ends, and that request has not waited. Otherwise the kernel has nothing left to answer from,
 // and the mount gives up the lease. The next request reaches the daemon, which takes a new lease before it answers.
+// The pages of closed files stay (core_kept.go).
 
 // IdleAfter is the default of Options.RestAfter.
 const IdleAfter = 5 * time.Minute
@@ -38,6 +40,7 @@ type idleState struct {
 	phase       idlePhase
 	used        bool          // there was a request after the time "since"
 	unusedSince time.Duration // the mount has been unused since about then
+	keptFiles   []meta.Ino    // in phaseEmptied: the files whose pages were not dropped
 
 	// A program can work on the cached pages of a mapped file without any request, and must fetch them again after each
 	// attempt to go idle. So the wait of a mount with open files doubles whenever a request follows an attempt closely.
@@ -141,7 +144,11 @@ func (d *Driver) startIdlingIfUnused(ctx context.Context, senders *sync.WaitGrou
 	senders.Go(func() {
 		unused := d.opts.Unused(ctx)
 		open := unused && d.hasOpenFiles()
-		ok := unused && d.emptyKernelCache(ctx, kernel)
+		var kept []meta.Ino
+		if unused {
+			kept = d.filesToKeep(kernel)
+		}
+		ok := unused && d.emptyKernelCache(ctx, kernel, setOf(kept))
 
 		d.mu.Lock()
 		defer d.mu.Unlock()
@@ -153,6 +160,7 @@ func (d *Driver) startIdlingIfUnused(ctx context.Context, senders *sync.WaitGrou
 		idle.used = idle.used || !ok
 		if idle.phase == phaseEmptying {
 			idle.phase = phaseEmptied
+			idle.keptFiles = kept
 			d.wakeRun()
 		}
 	})
@@ -173,14 +181,21 @@ func (d *Driver) mayGoIdle(now time.Duration) bool {
 	return true
 }
 
-// emptyKernelCache makes the kernel drop all attributes, pages and long names; the other names have timed out by now.
-// It stops at the first request, and reports whether it has finished.
-func (d *Driver) emptyKernelCache(ctx context.Context, k Kernel) (done bool) {
+// emptyKernelCache makes the kernel drop all attributes and long names, and the pages that are not kept; the other
+// names have timed out by now. It stops at the first request, and reports whether it has finished.
+func (d *Driver) emptyKernelCache(ctx context.Context, k Kernel, isKept map[meta.Ino]bool) (done bool) {
+	drop := func(ino meta.Ino) error {
+		if isKept[ino] {
+			return k.InvalInode(ino, -1, 0)
+		}
+		return d.forgetBytes(k, ino)
+	}
+
 	for _, ino := range k.KnownInodes() {
 		d.mu.Lock()
 		used := d.idle.used
 		d.mu.Unlock()
-		if used || ctx.Err() != nil || d.forgetBytes(k, ino) != nil || !d.pruneMarkedFile(ino) {
+		if used || ctx.Err() != nil || drop(ino) != nil || !d.pruneMarkedFile(ino) {
 			return false
 		}
 	}
@@ -193,6 +208,8 @@ func (d *Driver) advanceIdlePhase() (idle bool) {
 	d.mu.Lock()
 	state := &d.idle
 	oldPhase := d.idle.phase
+	kept := state.keptFiles
+	state.keptFiles = nil
 	switch {
 	case oldPhase == phaseWakeRequested:
 		state.phase = phaseWaking
@@ -205,7 +222,9 @@ func (d *Driver) advanceIdlePhase() (idle bool) {
 		d.leaseEnd = 0
 		d.newestLeaseEnd = 0
 		d.validUntil = 0
+		d.seal.keepsNames = true
 		d.dueNotifies = nil
+		d.core.KeepPages(kept)
 		d.core.CachesDropped()
 		if d.guard != nil {
 			d.guard.Watch(0)

@@ -3,6 +3,7 @@ package coherence
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"dfs/cluster/lease"
@@ -16,7 +17,7 @@ func (d *Driver) updateGuard() {
 	switch {
 	case d.guard == nil || !d.leaseHeld:
 	case d.canExpire:
-		d.guard.Watch(d.leaseEnd)
+		d.guard.Watch(d.guardDeadline())
 		if d.guardWorking {
 			d.validUntil = d.leaseEnd + GuardedValidity
 		}
@@ -61,7 +62,11 @@ func (d *Driver) setLeaseLocked(until time.Duration) {
 		d.noStaleUntil = d.dropAt + d.opts.Stretch(lease.Length)
 		d.wakeRun()
 	case until > 0 && !d.mustDropCaches:
-		before := d.leaseEnd
+		if until != d.leaseEnd {
+			d.seal.renewedAt = d.opts.Now()
+		}
+
+		before := d.guardDeadline()
 		d.leaseEnd = until
 		d.leaseHeld = true
 		d.lostAt = until
@@ -84,7 +89,7 @@ func (d *Driver) setLeaseLocked(until time.Duration) {
 }
 
 // loseLease stops all answers, and schedules the drop of the kernel's caches. The drop is delayed by DeliverySlack, so
-// that replies on their way arrive before it. On old kernels it is also delayed until the cached names have timed out.
+// that replies on their way arrive before it. Without an expiry it is also delayed until the names have timed out.
 func (d *Driver) loseLease() {
 	if d.idle.phase >= phaseIdle {
 		d.endIdle(phaseAwake)
@@ -97,7 +102,8 @@ func (d *Driver) loseLease() {
 			d.lostAt = min(d.leaseEnd, d.dropAt)
 			d.dropAt += DeliverySlack
 			d.mustDropAttrsNow = true
-			if !d.canExpire {
+			d.seal.keepsNames = d.isSealed() && d.dropAgainAt == 0 // an expiry that is still due must happen
+			if !d.canExpire || d.seal.keepsNames {
 				d.dropAt += NameValidity
 			}
 		}
@@ -117,9 +123,10 @@ func (d *Driver) dropAfterLeaseLoss() {
 	kernel := d.kernel
 	urgent := d.mustDropAttrsNow
 	d.mustDropAttrsNow = false
+	keepsNames := d.seal.keepsNames
 	d.mu.Unlock()
 	if kernel != nil && urgent {
-		d.forgetAttrs(kernel, d.mayExpire())
+		d.forgetAttrs(kernel, !keepsNames && d.mayExpire())
 	}
 	if urgent && d.opts.Lost != nil {
 		d.opts.Lost()
@@ -134,6 +141,13 @@ func (d *Driver) forgetAttrs(k Kernel, expireNames bool) []meta.Ino {
 	}
 
 	inos := k.KnownInodes()
+	d.dropAttrs(k, inos)
+	return inos
+}
+
+// dropAttrs makes the kernel forget the attributes of inos, and reports whether all notifies have succeeded.
+func (d *Driver) dropAttrs(k Kernel, inos []meta.Ino) (dropped bool) {
+	var failed atomic.Bool
 	var inFlight []meta.Ino // inodes with a reply on its way; they come last, because their invalidation waits
 	for _, ino := range inos {
 		if !k.InvalAttrNow(ino) {
@@ -148,12 +162,13 @@ func (d *Driver) forgetAttrs(k Kernel, expireNames bool) []meta.Ino {
 			dropping.Go(func() {
 				if err := k.InvalInode(ino, -1, 0); err != nil {
 					d.opts.Log.Warn("kernel refused to drop attributes", "ino", ino, "err", err)
+					failed.Store(true)
 				}
 			})
 		}
 		dropping.Wait()
 	}
-	return inos
+	return !failed.Load()
 }
 
 func (d *Driver) expireNames(k Kernel) {
@@ -162,9 +177,9 @@ func (d *Driver) expireNames(k Kernel) {
 	}
 }
 
-// revokeBeforeLeaseEnd runs shortly before a lease ends without a renewal. It expires all names, as the guard does. It
-// also drops attributes, because programs can stat open files and working directories without a look-up. Later replies
-// are not cached beyond the lease (Validity).
+// revokeBeforeLeaseEnd runs shortly before a lease ends without a renewal. It expires all names, as the guard does,
+// unless the directories are sealed. It also drops attributes, because programs can stat open files and working
+// directories without a look-up. Later replies are not cached beyond the lease (Validity).
 func (d *Driver) revokeBeforeLeaseEnd(senders *sync.WaitGroup) {
 	d.mu.Lock()
 	kernel := d.kernel
@@ -174,6 +189,7 @@ func (d *Driver) revokeBeforeLeaseEnd(senders *sync.WaitGroup) {
 	if due {
 		d.revokedLeaseEnd = d.leaseEnd
 	}
+	sealed := d.isSealed()
 	renewedLate := d.renewedLate
 	d.renewedLate = false
 	d.mu.Unlock()
@@ -185,7 +201,7 @@ func (d *Driver) revokeBeforeLeaseEnd(senders *sync.WaitGroup) {
 		return
 	}
 
-	if d.mayExpire() {
+	if !sealed && d.mayExpire() {
 		d.expireNames(kernel)
 	}
 
@@ -222,7 +238,7 @@ func (d *Driver) checkGuard() {
 	if guarded {
 		d.updateGuard()
 	} else {
-		d.dropAgainAt = d.opts.Now() + deliveryTimeMax
+		d.scheduleSecondExpiry()
 	}
 	d.mu.Unlock()
 
@@ -231,14 +247,22 @@ func (d *Driver) checkGuard() {
 	}
 }
 
+// scheduleSecondExpiry makes repeatCacheDrop run, with an expiry. The caller holds mu.
+func (d *Driver) scheduleSecondExpiry() {
+	d.dropAgainAt = d.opts.Now() + deliveryTimeMax
+	d.stopKeepingNames()
+}
+
 // ForgetAll makes the kernel forget all names and attributes during a lease. It is used when earlier replies have
-// turned out to be wrong.
+// turned out to be wrong. No pages that may be as wrong outlive the lease.
 func (d *Driver) ForgetAll() {
 	expireNames := d.mayExpire()
 	d.mu.Lock()
 	k := d.kernel
-	d.dropAgainAt = d.opts.Now() + deliveryTimeMax
+	d.scheduleSecondExpiry()
+	d.core.DistrustPages()
 	d.mu.Unlock()
+	d.wakeRun()
 	if k != nil {
 		d.forgetAttrs(k, expireNames)
 	}
@@ -316,27 +340,33 @@ func (d *Driver) checkLease() {
 // dropCaches makes the kernel forget everything after the lease was lost, and then asks for a new lease. It returns
 // false if no drop was due.
 //
-// It always expires names and attributes, because under a guard they may be valid for longer than the lease. Pages are
-// dropped in the background (driver_pages.go).
+// Under a guard, names and attributes may be valid for longer than the lease. So it drops the attributes, and expires
+// the names unless they are kept (driver_kept.go). Pages are dropped in the background (driver_pages.go).
 func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	d.mu.Lock()
 	kernel := d.kernel
 	drop := d.mustDropCaches && (d.kernel == nil || d.opts.Now() >= d.dropAt)
+	keepsNames := d.seal.keepsNames
 	d.mu.Unlock()
 	if !drop {
 		return false
 	}
 
-	expireNames := d.mayExpire()
-	if !expireNames && d.mustAwaitNameExpiry() {
+	mayExpire := d.mayExpire()
+	if !mayExpire && d.mustAwaitNameExpiry() {
 		return false
 	}
+
+	var kept []meta.Ino
 	if kernel != nil {
-		d.dropPages(kernel, d.forgetAttrs(kernel, expireNames), senders)
+		known := d.forgetAttrs(kernel, mayExpire && !keepsNames)
+		kept = d.filesToKeep(kernel)
+		isKept := setOf(kept)
+		d.dropPages(kernel, slices.DeleteFunc(slices.Clone(known), func(i meta.Ino) bool { return isKept[i] }), senders)
 	}
 
 	d.mu.Lock()
-	d.mustDropCaches = false
+	d.mustDropCaches = keepsNames && !d.seal.keepsNames // a name may have changed meanwhile
 	d.servedStale = false
 	d.dueNotifies = nil
 	// If long validities were ever given, drop again later. A frozen daemon may still send an old reply, and its
@@ -344,8 +374,18 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	if d.validUntil > 0 {
 		d.dropAgainAt = d.opts.Now() + deliveryTimeMax
 	}
+	d.core.KeepPages(kept)
 	d.core.CachesDropped()
+	d.expireIfNamesOutdated()
+	if d.seal.keepsNames && d.guard != nil { // the kernel has no attributes left
+		d.guard.Watch(0)
+	}
+	dropsAgain := d.mustDropCaches
 	d.mu.Unlock()
+	if dropsAgain {
+		d.wakeRun()
+		return true
+	}
 
 	d.opts.Log.Info("the kernel's caches of this mount were dropped, because its lease had ended")
 	d.opts.Rejoin()
@@ -361,8 +401,9 @@ func (d *Driver) repeatCacheDrop() {
 	if due {
 		d.dropAgainAt = 0
 	}
+	keepsNames := d.seal.keepsNames
 	d.mu.Unlock()
 	if due && kernel != nil {
-		d.forgetAttrs(kernel, d.mayExpire())
+		d.forgetAttrs(kernel, !keepsNames && d.mayExpire())
 	}
 }

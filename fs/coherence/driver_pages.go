@@ -14,6 +14,8 @@ import (
 //
 // So until a file's pages are gone, the kernel may not cache its attributes. Then each open drops the pages (fs/vfs),
 // and each read asks for the attributes first. If the file was open already, that request waits.
+//
+// The pages of a closed file are dropped in the same way, but only when they are outdated (core_kept.go).
 
 // inodesWithStalePages has the inodes whose pages must still be dropped after one lost lease. The value is true for
 // open files.
@@ -44,7 +46,30 @@ func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
 	d.mu.Lock()
 	d.oldPageSets = append(d.oldPageSets, staleSet)
 	d.mu.Unlock()
+	d.startDropping(k, staleSet, open, others, senders)
+}
 
+// dropOutdatedPages starts to drop the kept pages that have become outdated.
+func (d *Driver) dropOutdatedPages(senders *sync.WaitGroup) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	files := d.core.TakeOutdatedPages()
+	if len(files) == 0 || d.kernel == nil {
+		return
+	}
+
+	staleSet := &inodesWithStalePages{remaining: make(map[meta.Ino]bool, len(files))}
+	for _, ino := range files {
+		staleSet.remaining[ino] = false
+	}
+	d.oldPageSets = append(d.oldPageSets, staleSet)
+	d.startDropping(d.kernel, staleSet, nil, files, senders)
+}
+
+// startDropping drops the pages of the inodes in staleSet, which are open and others, in the background.
+func (d *Driver) startDropping(
+	k Kernel, staleSet *inodesWithStalePages, open, others []meta.Ino, senders *sync.WaitGroup,
+) {
 	drop := func(ino meta.Ino) {
 		_ = d.forgetBytes(k, ino) // fails if the kernel does not know the file; then it has no pages of it either
 		d.mu.Lock()
@@ -78,10 +103,13 @@ func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
 	})
 }
 
-// hasOldPages reports whether obj is the attributes or bytes of an inode that may have pages of an earlier lease. The
-// caller holds mu.
+// hasOldPages reports whether obj is the attributes or bytes of an inode that may have outdated pages of an earlier
+// lease. The caller holds mu.
 func (d *Driver) hasOldPages(obj CachedObject) bool {
-	return (obj.kind == kindAttr || obj.kind == kindBytes) &&
+	if obj.kind != kindAttr && obj.kind != kindBytes {
+		return false
+	}
+	return d.core.HasOutdatedPages(obj.ino) ||
 		slices.ContainsFunc(d.oldPageSets, func(o *inodesWithStalePages) bool {
 			_, left := o.remaining[obj.ino]
 			return left

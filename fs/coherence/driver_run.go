@@ -53,6 +53,7 @@ func (d *Driver) Run(ctx context.Context) error {
 		case <-tick.C:
 			d.checkLease()
 			d.checkGuard()
+			d.sealIfOverdue(&senders)
 			d.revokeBeforeLeaseEnd(&senders)
 			d.repeatCacheDrop()
 			d.shortenNames(ctx, &senders)
@@ -70,6 +71,7 @@ func (d *Driver) Run(ctx context.Context) error {
 			jobs = nil
 			attrNotifies = nil
 		}
+		d.dropOutdatedPages(&senders)
 
 		for _, n := range d.takeDueNotifies() {
 			if n.Kind == InvalAttr {
@@ -105,7 +107,7 @@ func (d *Driver) hasNoWork() bool {
 	if d.mustDropCaches || d.dropAgainAt > 0 || len(d.core.notifies) > 0 {
 		return false
 	}
-	return (d.leaseHeld && d.leaseEnd-d.opts.Now() > GuardMargin+4*pollInterval) || (!d.leaseHeld && d.kernel == nil)
+	return (d.leaseHeld && d.leaseEnd-d.opts.Now() > SealMargin+2*pollInterval) || (!d.leaseHeld && d.kernel == nil)
 }
 
 // startSender runs fn on a new goroutine that occupies a slot. Run waits for it.

@@ -217,7 +217,7 @@ func TestNamesAreCachedBriefly(t *testing.T) {
 			{Entry(dirD, "a"), NameValidity},
 			{List(dirD), NameValidity},
 			{Attr(fileF), 2*time.Second - DeliverySlack},
-			{Bytes(fileF), 2*time.Second - DeliverySlack},
+			{Bytes(fileF), 2 * time.Second},
 		} {
 			if result := fx.requireAnswer(fx.startRead(c.obj, 0)); result.valid != c.want {
 				t.Errorf("%v: valid %v, want %v", c.obj, result.valid, c.want)

@@ -73,6 +73,9 @@ func MustDropMarks(now, leaseEnd time.Duration) bool {
 // leaseEnd. Names are also limited to NameValidity.
 func Validity(obj CachedObject, now, leaseEnd time.Duration, guarded bool) time.Duration {
 	left := leaseEnd - now
+	if obj.kind == kindBytes { // no reply carries this validity; it only says that the pages are current now
+		return max(0, left)
+	}
 	if guarded && left > GuardMargin && (obj.kind == kindEntry || (obj.kind == kindAttr && obj.ino != meta.Root)) {
 		return GuardedValidity
 	}

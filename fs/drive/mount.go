@@ -139,6 +139,9 @@ func (d *Mount) openFiles() []meta.Ino {
 	return d.FS.OpenInodes()
 }
 
+// isInUse implements coherence.Options.InUse. It looks in the order in which a change moves towards the log.
+func (d *Mount) isInUse(ino meta.Ino) bool { return d.FS.InUse(ino) || d.Delegations.HasQueuedOps(ino) }
+
 // RequestStats tells what programs have asked of this mount.
 func (d *Mount) RequestStats() mount.Stats {
 	s := d.front()

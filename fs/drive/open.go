@@ -115,6 +115,7 @@ func (d *Mount) newDriver() *coherence.Driver {
 		RestAfter:     d.Config.RestAfter,
 		Unused:        d.prepareIdle,
 		Open:          d.openFiles,
+		InUse:         d.isInUse,
 		Lost:          d.onLeaseLost,
 		Now:           clock.Boot,
 		WhenCutOff:    WhenCutOff(d.Config.WhenCutOff),

@@ -168,9 +168,10 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, mode OpenMode) (OpenResult,
 	result.Distant = mode.Read && f.isDistant(&attr.Inode)
 
 	// The kernel may keep its cached pages of the file if it may cache the attributes. These pages are current, because
-	// the kernel is told to drop them before a change is released, and when the lease is lost. There is one exception.
-	// If this mount has ever discarded written bytes after a failed flush, cached pages may still show them. From then
-	// on, every open drops the file's pages.
+	// the kernel is told to drop them before a change is released. After a change without a lease, the attributes are
+	// not cached until the pages are gone. And if the lease has ended since the pin, they are being dropped anyway.
+	// There is one exception. If this mount has ever discarded written bytes after a failed flush, cached pages may
+	// still show them. From then on, every open drops the file's pages.
 	result.KeepCache = !result.Direct && !mode.Trunc && f.coherence.IsClean(coherence.Bytes(ino)) &&
 		(f.Remaining(attr.Until) > 0 || f.onlyAttrsChange(attr.Inode, viewIndex)) &&
 		!f.losses.StalePages() && !isPending(f.inherited.allPagesDropped)

@@ -118,6 +118,9 @@ func (c *client) makeRandomCall() {
 	if c.opts.Guard && c.number == 0 {
 		kind = 7 // it only reads objects that its kernel may have cached, so it continues while the daemon is frozen
 	}
+	if c.opts.ClosedFiles && !c.opts.Guard && c.number == 0 {
+		kind = 11
+	}
 	if c.opts.Listings && c.chance(6) {
 		kind = 9
 	}
@@ -386,6 +389,7 @@ func (c *client) setattr(ino meta.Ino, n *inode) *logEntry {
 func (c *client) write(at entryKey) {
 	call := c.begin("write %d/%s", at.dir, at.name)
 	ino := c.open(call, at)
+	defer c.kernel.openFile(ino)()
 	call = c.keepOpen(call, ino)
 	n := c.kernel.inodes[ino]
 	if ino == 0 || n == nil {
@@ -431,6 +435,7 @@ func (c *client) write(at entryKey) {
 func (c *client) read(at entryKey) {
 	call := c.begin("read %d/%s", at.dir, at.name)
 	ino := c.open(call, at)
+	defer c.kernel.openFile(ino)()
 	call = c.keepOpen(call, ino)
 	var ownWrites [blocksPerFile]*blockWrite
 	for b := range blocksPerFile {

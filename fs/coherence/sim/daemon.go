@@ -103,6 +103,10 @@ func (p *peer) validity(obj coherence.CachedObject, cache bool) (until time.Dura
 		return 0, true
 	}
 
+	if obj.IsAttr() && obj.Ino() < firstIno && p.kept.sealBegunFor == p.leaseEnd {
+		return 0, true
+	}
+
 	until = p.leaseEnd
 	if p.sim.opts.Guard && (!isNameless(obj) || p.sim.opts.Break == NoGuard) {
 		until = max(until, now+coherence.Validity(obj, now, p.leaseEnd, true))
@@ -218,7 +222,7 @@ func (p *peer) mayWaitForPages(ino meta.Ino) bool {
 func (p *peer) getattr(ino meta.Ino) attrReply {
 	p.waitWhileFrozen()
 	r := p.attrs(ino, true)
-	for p.hasOldPages(ino) || p.isGateClosed(coherence.Attr(ino)) {
+	for p.mustAwaitPageDrop(ino) || p.isGateClosed(coherence.Attr(ino)) {
 		p.sleep(time.Millisecond)
 	}
 	return r

@@ -71,7 +71,8 @@ func (p *peer) wake() {
 // returns the call that goes on.
 func (c *client) keepOpen(call *systemCall, ino meta.Ino) *systemCall {
 	n := c.kernel.inodes[ino]
-	if !c.opts.IdleMounts || n == nil || !c.chance(20) {
+	mayBeStale := c.opts.ClosedFiles && c.opts.Guard && c.opts.InjectFaults // the exception for frozen daemons
+	if !c.opts.IdleMounts || n == nil || mayBeStale || !c.chance(20) {
 		return call
 	}
 
@@ -130,9 +131,10 @@ func (p *peer) enterIdle() {
 
 	inos := slices.Concat(directories, slices.Collect(maps.Keys(p.lookups)))
 	slices.Sort(inos)
+	kept := p.filesToKeep()
 	for _, ino := range slices.Compact(inos) {
 		p.sleep(p.sim.between(0, 10*time.Millisecond))
-		p.kernel.invalInode(ino, broken != RestWithPages)
+		p.kernel.invalInode(ino, broken != RestWithPages && !slices.Contains(kept, ino))
 		if broken != RestWithNames && !p.prune(ino) {
 			return
 		}
@@ -149,6 +151,8 @@ func (p *peer) enterIdle() {
 	p.hasLease = false
 	p.leaseEnd = 0
 	p.guardedLeaseEnd = 0
+	p.kept.keepsNames = p.sim.opts.ClosedFiles
+	p.mount.KeepPages(kept)
 	p.mount.CachesDropped()
 	p.holder.State(p.clock())
 	p.holder.EnterIdle()

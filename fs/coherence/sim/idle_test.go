@@ -19,6 +19,8 @@ func TestSimWithIdleMountsStaysCoherent(t *testing.T) {
 		"RoughOldFilesMachine":  {OldFiles: true, Guard: true, RealMachine: true, InjectFaults: true},
 		"RoughLongOldKernel":    {VaryLeases: true, OldKernel: true, InjectFaults: true},
 		"RoughMachineAndAppend": {RealMachine: true, Appends: true, InjectFaults: true},
+		"CalmClosedFiles":       {ClosedFiles: true, NoAutoInval: true, Prepare: true},
+		"RoughClosedOldFiles":   {ClosedFiles: true, OldFiles: true, Guard: true, InjectFaults: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -46,6 +46,7 @@ type inode struct {
 	version     uint64
 	mtime       uint64
 	page        *page // nil if it is not cached
+	pageLease   int   // peer.endedLeases when the page was read
 	folio       rwSemaphore
 	used        int // number of calls on an open file
 	opens       int // those of them that read or write
@@ -321,6 +322,7 @@ func (k *kernel) read(ino meta.Ino) (page, bool) {
 		got := k.peer.read(ino)
 		k.sleepInTransit()
 		n.page = &got
+		n.pageLease = k.peer.endedLeases
 	}
 	got := *n.page
 	k.unlock(&n.folio, true)

@@ -54,6 +54,7 @@ type peer struct {
 	seq             uint64
 	tail            pendingAppends
 	idle            idleTracker
+	kept            keptCache
 	// movedUntil is the time until which an inode counts as just renamed by others; the entry 0 is for any inode.
 	movedUntil      map[meta.Ino]time.Duration
 	unsettledMoves  map[meta.Ino]int            // by inode
@@ -80,6 +81,7 @@ func newPeer(s *sim, n int, mounted bool) *peer {
 		files:           map[meta.Ino]*unflushedFile{},
 		proposals:       map[uint64]*proposalOutcome{},
 		pendingNotifies: map[uint64]coherence.Notify{},
+		kept:            keptCache{pins: map[meta.Ino]int{}, dropping: map[meta.Ino]int{}},
 	}
 	if mounted {
 		p.mount = coherence.NewCore(p.session, 0)
@@ -197,6 +199,7 @@ func (p *peer) applyLog() {
 			}
 			p.sim.tracef("mount %d applies %d, acknowledged %v", p.number, p.applied, p.mount.Acked())
 			p.mount.Apply(effect)
+			p.expireIfNamesOutdated()
 			p.reportRename(effect)
 		}
 
@@ -216,6 +219,7 @@ func (p *peer) prepare(l *leader, entry *logEntry) {
 	p.preparedReported = false
 	p.sim.tracef("mount %d prepares %d", p.number, entry.effect.Index)
 	p.mount.Prepare(entry.effect)
+	p.expireIfNamesOutdated()
 	p.sim.wakeAll(&p.readers)
 	p.sim.wakeAll(&p.work)
 }
@@ -275,6 +279,7 @@ func (p *peer) installSnapshot() {
 		p.mount.Reset(p.applied)
 		p.markMoved(0)
 		p.loseLease()
+		p.kept.keepsNames = p.kept.keepsNames && p.sim.opts.Break == KeepOverSnapshot
 	}
 	p.sim.wakeAll(&p.readers)
 }
@@ -296,7 +301,7 @@ func (p *peer) checkLease() {
 		if !p.mustDropCaches {
 			p.hasLease = true
 			p.leaseEnd = p.holder.Until()
-			p.guardedLeaseEnd = p.holder.Until()
+			p.guardedLeaseEnd = p.guardDeadline()
 			p.mount.LeaseGranted()
 			p.sim.wakeAll(&p.readers)
 		}
@@ -317,12 +322,15 @@ func (p *peer) checkLease() {
 
 // loseLease stops the answers. Replies in flight must land before the caches are dropped, or they would survive that.
 func (p *peer) loseLease() {
+	if p.hasLease {
+		p.kept.keepsNames = p.kept.sealedFor == p.leaseEnd
+	}
 	p.hasLease = false
 	p.leaseEnd = 0
 	p.mustDropCaches = true
 	p.endedLeases++
 	p.dropAt = p.clock() + coherence.DeliverySlack
-	if p.sim.opts.OldKernel {
+	if p.sim.opts.OldKernel || p.kept.keepsNames {
 		p.dropAt += coherence.NameValidity
 	}
 	if p.sim.opts.Break == DropAtOnce {
@@ -354,7 +362,9 @@ func (p *peer) run() {
 				p.mount.Tick(now)
 			}
 			p.mount.Sweep(now)
+			p.sealIfOverdue()
 			p.dropCaches()
+			p.dropOutdatedPages()
 			p.watchUse()
 			for _, n := range p.mount.TakeNotifies() {
 				p.sim.start(func() { p.notify(n) })
@@ -465,7 +475,10 @@ func (p *peer) dropCaches() {
 		return
 	}
 
-	if !p.sim.opts.OldKernel {
+	if p.kept.keepsNames {
+		p.sim.sealedLeases++
+		p.guardedLeaseEnd = 0
+	} else if !p.sim.opts.OldKernel {
 		p.kernel.epoch++
 	}
 	inos := slices.Sorted(maps.Keys(p.lookups))
@@ -473,6 +486,8 @@ func (p *peer) dropCaches() {
 		p.kernel.invalInode(ino, false)
 	}
 
+	kept := p.filesToKeep()
+	inos = slices.DeleteFunc(inos, func(ino meta.Ino) bool { return slices.Contains(kept, ino) })
 	p.oldPages = append(p.oldPages, inos...)
 	p.sim.start(func() {
 		for _, ino := range inos {
@@ -485,13 +500,23 @@ func (p *peer) dropCaches() {
 	})
 
 	p.mustDropCaches = false
+	p.mount.KeepPages(kept)
 	p.mount.CachesDropped()
+	p.expireIfNamesOutdated()
+	if p.mustDropCaches {
+		return
+	}
 	p.holder.State(p.clock())
 	p.holder.Rejoin()
 }
 
-// hasOldPages reports whether the kernel may have pages of a file from an earlier lease. All files count as open.
+// hasOldPages reports whether the kernel may have outdated pages of a file from an earlier lease.
 func (p *peer) hasOldPages(ino meta.Ino) bool {
+	return p.mustAwaitPageDrop(ino) || p.mount.HasOutdatedPages(ino) || p.kept.dropping[ino] > 0
+}
+
+// mustAwaitPageDrop is hasOldPages for the files whose pages were not kept. All of them count as open.
+func (p *peer) mustAwaitPageDrop(ino meta.Ino) bool {
 	return ino >= firstIno && slices.Contains(p.oldPages, ino) && p.sim.opts.Break != TrustMtime
 }
 

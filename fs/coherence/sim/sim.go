@@ -28,6 +28,8 @@
 // size of the file when its attributes were read. One case is not simulated: a kernel that keeps an old size because
 // the reply with the new one was overtaken.
 //
+// With Options.ClosedFiles pages and long names outlive leases (kept.go).
+//
 // Also not simulated: a machine that sleeps and wakes up, consensus itself, disks, delegations, locks and memory
 // mappings.
 //
@@ -89,6 +91,11 @@ const (
 	NoEvict           BrokenRule = "a conflict leaves long names alone"
 	KeepUsedNames     BrokenRule = "a conflict leaves the long name of a file in use alone"
 	RestWithNames     BrokenRule = "a resting mount keeps its long names"
+	KeepChangedPages  BrokenRule = "the pages of a closed file are kept although it has changed"
+	TrustFirstOpen    BrokenRule = "only the first open drops outdated pages"
+	KeepOpenPages     BrokenRule = "the pages of open files outlive a lease"
+	KeepChangedNames  BrokenRule = "long names outlive a lease although one has changed"
+	KeepOverSnapshot  BrokenRule = "long names outlive the installation of a snapshot"
 )
 
 // Options are the options of a run. The zero value is a history without faults from seed 0.
@@ -110,6 +117,7 @@ type Options struct {
 	Listings          bool          // the kernel caches listings
 	VaryLeases        bool          // the lengths of leases vary
 	IdleMounts        bool          // unused mounts give up their leases
+	ClosedFiles       bool          // files are opened and closed, and their pages and names may outlive a lease
 	Break             BrokenRule    // a rule that is switched off
 	Length            time.Duration // virtual; default 3 s, 9 s with InjectFaults
 	Trace             func(string)  // gets every event
@@ -125,6 +133,8 @@ type Report struct {
 	VersionsChecked int           // number of checked versions
 	CachedListParts int           // parts of listings that came from a kernel's cache
 	LongNames       int           // long names given
+	KeptPages       int           // opens that have kept a page of an earlier lease
+	SealedLeases    int           // leases lost without an expiry
 	Commits         int           // length of the log
 	LostLeases      int           // leases lost
 	IdlePeriods     int           // leases given up
@@ -161,6 +171,8 @@ type sim struct {
 	calls            int
 	cachedListParts  int
 	longNames        int
+	keptPages        int
+	sealedLeases     int
 	lastWriteNumber  uint64
 	longestCall      time.Duration
 }
@@ -178,7 +190,7 @@ func Run(opts Options) Report {
 	if opts.Appends {
 		s.history.nextIno++
 	}
-	s.history.sameMtime = opts.Break == TrustMtime
+	s.history.sameMtime = opts.Break == TrustMtime || opts.ClosedFiles
 	s.history.keepOwnPages = opts.Break == KeepOwnPages
 	s.checker.author = func(index uint64) int { return int(s.history.log[index-1].session) - 1 }
 	s.network = network{
@@ -212,6 +224,10 @@ func Run(opts Options) Report {
 	s.lag = s.between(300*time.Microsecond, 12*time.Millisecond)
 	s.commitDelayMax = s.between(500*time.Microsecond, 8*time.Millisecond)
 	s.callsPerEviction = 1 + s.rng.IntN(10)
+	if opts.ClosedFiles && !s.chance(4) {
+		s.callWeights = longLivedFileWeights
+		s.callsPerEviction *= 100
+	}
 	mounts := opts.Mounts
 	if mounts == 0 {
 		mounts = 2 + s.rng.IntN(2)
@@ -263,6 +279,8 @@ func Run(opts Options) Report {
 		LongestCall:     s.longestCall,
 		CachedListParts: s.cachedListParts,
 		LongNames:       s.longNames,
+		KeptPages:       s.keptPages,
+		SealedLeases:    s.sealedLeases,
 	}
 	for _, p := range s.peers {
 		r.LostLeases += p.lostLeases

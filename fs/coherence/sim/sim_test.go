@@ -41,6 +41,10 @@ var historyKinds = []struct {
 	{"RoughOldKernel", Options{InjectFaults: true, OldKernel: true}},
 	{"CalmOldFiles", Options{OldFiles: true, Guard: true, Listings: true}},
 	{"RoughOldFiles", Options{OldFiles: true, Guard: true, Prepare: true, InjectFaults: true, Listings: true}},
+	{"RoughClosedFiles", Options{ClosedFiles: true, InjectFaults: true, Prepare: true, Listings: true}},
+	{"RoughClosedFilesOldKernel", Options{ClosedFiles: true, InjectFaults: true, OldKernel: true, RealMachine: true}},
+	{"RoughClosedOldFiles",
+		Options{ClosedFiles: true, OldFiles: true, Guard: true, Prepare: true, InjectFaults: true, Listings: true}},
 }
 
 // TestSim runs histories and expects that no promise is broken.
@@ -57,6 +61,8 @@ func TestSim(t *testing.T) {
 			lostLeases := 0
 			cachedParts := 0
 			longNames := 0
+			keptPages := 0
+			sealedLeases := 0
 			failures := 0
 
 			for i := range n {
@@ -72,6 +78,8 @@ func TestSim(t *testing.T) {
 				lostLeases += r.LostLeases
 				cachedParts += r.CachedListParts
 				longNames += r.LongNames
+				keptPages += r.KeptPages
+				sealedLeases += r.SealedLeases
 
 				if len(r.Faults) > 0 {
 					t.Errorf("seed %d: %v\n\tgo test ./fs/coherence/sim -run Sim$/%s$ -sim.seed=%d -sim.runs=1 -v",
@@ -93,6 +101,9 @@ func TestSim(t *testing.T) {
 			}
 			if kind.opts.OldFiles && longNames == 0 {
 				t.Error("no name was long")
+			}
+			if kind.opts.ClosedFiles && n >= 30 && (keptPages == 0 || (sealedLeases == 0 && !kind.opts.OldKernel)) {
+				t.Errorf("%d opens kept a page, and %d leases were lost without an expiry", keptPages, sealedLeases)
 			}
 			t.Logf("%d histories: %d calls, %d versions judged, %d leases lost", n, calls, versionsChecked, lostLeases)
 		})

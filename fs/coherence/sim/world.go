@@ -121,7 +121,7 @@ type stateHistory struct {
 	machine      *realMachine    // lists the changes; if it is nil, the history does
 	mismatchErr  error           // a difference between the two
 	appendOrder  []*appendRecord // in the order of their commits
-	sameMtime    bool            // the second change of a file has the same time as its first (TrustMtime)
+	sameMtime    bool            // the second change of a file has the same time as its first
 	keepOwnPages bool            // the mount's own appends do not drop its pages (KeepOwnPages)
 }
 

@@ -26,7 +26,7 @@ func (r *rawFS) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *f
 	}
 
 	r.fillEntry(ctx.requestStamp, &out.EntryOut, &entry)
-	r.fillOpen(&out.OpenOut, opened, mode, in.Flags)
+	r.fillOpen(&out.OpenOut, entry.Inode.Ino, opened, mode, in.Flags)
 	return fuse.OK
 }
 
@@ -44,7 +44,7 @@ func (r *rawFS) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOu
 	}
 
 	r.fillEntry(ctx.requestStamp, &out.EntryOut, &entry)
-	r.fillOpen(&out.OpenOut, opened, mode, in.Flags)
+	r.fillOpen(&out.OpenOut, entry.Inode.Ino, opened, mode, in.Flags)
 	return fuse.OK
 }
 
@@ -69,14 +69,15 @@ func (r *rawFS) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse
 	if err != nil {
 		return ctx.status(err)
 	}
-	r.fillOpen(out, opened, mode, in.Flags)
+	r.fillOpen(out, ctx.node, opened, mode, in.Flags)
 	return fuse.OK
 }
 
 // fillOpen fills the reply to an open. If the file is opened for appending, the reply turns off the kernel's page cache
 // for this open. The kernel would cache appended bytes at the end of the file as it knows it. But another mount may
 // append first, and the daemon then puts the bytes at a later offset.
-func (r *rawFS) fillOpen(out *fuse.OpenOut, opened vfs.OpenResult, mode vfs.OpenMode, flags uint32) {
+func (r *rawFS) fillOpen(out *fuse.OpenOut, ino meta.Ino, opened vfs.OpenResult, mode vfs.OpenMode, flags uint32) {
+	r.refs.update(ino, func(ref *inodeRef) { ref.wasOpened = true })
 	out.Fh = uint64(opened.Handle)
 	r.readahead.setWindowForOpen(opened.Distant)
 	if opened.Direct || (mode.Write && flags&syscall.O_APPEND != 0) {

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/net/fault"
@@ -144,6 +145,18 @@ func (s *Server) invalInode(ino meta.Ino, off, n int64) error {
 		waited += pause
 		pause = min(max(2*pause, 10*time.Microsecond), time.Millisecond)
 	}
+}
+
+var _ coherence.PageKeepingKernel = (*Server)(nil)
+
+// OpenedFiles implements coherence.PageKeepingKernel.
+func (s *Server) OpenedFiles() []meta.Ino {
+	return s.raw.refs.matching(func(ref inodeRef) bool { return ref.wasOpened })
+}
+
+// KnownDirs implements coherence.PageKeepingKernel. It has the directories whose attributes were sent.
+func (s *Server) KnownDirs() []meta.Ino {
+	return append(s.raw.refs.matching(func(ref inodeRef) bool { return ref.dirReplies != nil }), meta.Root)
 }
 
 // Store implements coherence.StoringKernel.

@@ -31,6 +31,7 @@ type inodeRef struct {
 	dirReplies   *dirReplyTracker     // nil unless the inode is a directory
 	record       *ledger.Record
 	hadLinks     bool // the kernel has got a name of this file while it had several
+	wasOpened    bool // it is a regular file that the kernel has opened through this daemon
 
 	// count may be too high: an earlier daemon may have died before a reply, or during a FORGET
 	isInherited       bool
@@ -194,12 +195,18 @@ func (r *kernelRefs) count(ino meta.Ino) uint64 {
 
 // all returns every inode that the kernel knows, and the root.
 func (r *kernelRefs) all() []meta.Ino {
-	out := []meta.Ino{meta.Root}
+	return append([]meta.Ino{meta.Root}, r.matching(func(inodeRef) bool { return true })...)
+}
+
+// matching returns the counted inodes for which include is true.
+func (r *kernelRefs) matching(include func(inodeRef) bool) (out []meta.Ino) {
 	for i := range r.shards {
 		s := &r.shards[i]
 		s.mu.Lock()
-		for ino := range s.byInode {
-			out = append(out, ino)
+		for ino, ref := range s.byInode {
+			if include(ref) {
+				out = append(out, ino)
+			}
 		}
 		s.mu.Unlock()
 	}

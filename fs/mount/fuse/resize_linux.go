@@ -115,14 +115,14 @@ func (r *rawFS) attrValidity(request requestStamp, st *meta.Inode, until time.Du
 		if !r.renames.noteDirReply(request.thread, st.Ino) {
 			left = 0
 		}
-		if r.barriers != nil {
-			left = min(left, r.remainingTTL(r.barriers.DirsUntil()))
-		}
 		r.refs.withDirTracker(st.Ino, func(p *dirReplyTracker) {
 			if !p.noteReply(request, time.Now()) {
 				left = 0
 			}
 		})
+		if r.barriers != nil { // after the tracker exists, by which KnownDirs finds the directory
+			left = min(left, r.remainingTTL(r.barriers.DirsUntil()))
+		}
 	}
 
 	if left == 0 { // the size may be about to change

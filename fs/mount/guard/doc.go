@@ -1,5 +1,6 @@
 // Package guard runs a process beside the daemon. That process makes the kernel forget a mount's names when the lease
-// ends and the daemon does not do so itself, for example because it is frozen (coherence.LeaseExpiryWatchdog).
+// ends and the daemon does not act itself, for example because it is frozen (coherence.LeaseExpiryWatchdog). A daemon
+// that has put the names out of reach postpones the guard.
 //
 // The daemon starts the process after mounting and before it answers requests. Whenever the process ends, the daemon
 // starts another one. Both share a page of memory, into which the daemon writes the end of its lease. So a renewal

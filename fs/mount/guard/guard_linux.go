@@ -126,8 +126,8 @@ func (g *Guard) Watch(lease time.Duration) {
 		lease -= clock.PausedTime()
 	}
 	previousEnd := time.Duration(g.leaseEnd.Swap(int64(lease)))
-	if now, err := boottime(); err != nil || previousEnd < now {
-		wake(g.lifeSocket.Load()) // without a lease the process sleeps
+	if now, err := boottime(); err != nil || previousEnd < now || (lease != 0 && lease < previousEnd) {
+		wake(g.lifeSocket.Load()) // the process sleeps without a lease, and while the end is far
 	}
 }
 
