@@ -63,13 +63,14 @@ func timeOfProcess(pid int) time.Duration {
 	return time.Duration(own.Nano()) + stat.ChildCPU
 }
 
-// awaitIdle returns when all processes together have used less than a tenth of a core for half a second.
+// awaitIdle returns when all processes together have used less than a tenth of a core, or t.idleCores, for half a
+// second.
 func (t *trial) awaitIdle() {
 	const span = 500 * time.Millisecond
 	t.await("the end of background work", func() bool {
 		before := t.processorTime()
 		time.Sleep(span)
-		return t.processorTime()-before < span/10
+		return (t.processorTime() - before).Seconds() < span.Seconds()*max(0.1, t.idleCores)
 	})
 }
 

@@ -55,6 +55,8 @@ const (
 
 // startTraining starts three servers and a client, with links of the given rate. With ext4, they all share a directory.
 func (t *trial) startTraining(mbit int) mountedDrive {
+	t.idleCores = 0.25 // on a slow machine, the heartbeats of four peers take more than a tenth
+
 	dir, err := os.MkdirTemp(*diskDir, "dfs-training-")
 	t.check(err)
 	t.Cleanup(func() { t.check(os.RemoveAll(dir)) })
@@ -236,7 +238,7 @@ func importsNumpy(t *trial) {
 	d := t.startTraining(0)
 	lib := fileSet{dir: "lib"}
 	server := d.machines[onServer]
-	t.shell(server.mount, "mkdir lib && cp -aL "+debianNumpy+" lib/") // with its bytecode
+	t.shell(server.mount, "mkdir lib && rsync -aL --inplace --exclude tests "+debianNumpy+" lib/") // with its bytecode
 	d.awaitDurable(server, lib)
 
 	dir := filepath.Join(d.machines[onClient].mount, lib.dir)

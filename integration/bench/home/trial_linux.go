@@ -138,6 +138,7 @@ type trial struct {
 	name, system string
 	figures      []measurement
 	cleanups     []func()
+	idleCores    float64 // see awaitIdle
 	failed       atomic.Bool
 }
 
