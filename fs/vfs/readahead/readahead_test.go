@@ -216,6 +216,25 @@ func TestScatteredTensorsFetchLittleMoreThanTheyNeed(t *testing.T) {
 	})
 }
 
+func TestReadAheadStopsAtATensorThatWasReadLongAgo(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		const tensor = 2 << 20
+		fixture := newReadAheadFixture(t, 32, 64<<20)
+		fixture.roundTrip = time.Microsecond
+		for _, mib := range []int64{20, 40, 60, 80, 100, 120} {
+			fixture.readRange(t, mib<<20, mib<<20+tensor)
+		}
+		before := fixture.awaitSentBytes()
+
+		fixture.readRange(t, 40<<20-tensor, 40<<20)
+		fixture.readRange(t, 20<<20-tensor, 20<<20)
+
+		if sent := fixture.awaitSentBytes() - before; sent > 2*tensor+StepBytes/2 {
+			t.Errorf("%d bytes travelled for %d", sent, 2*tensor)
+		}
+	})
+}
+
 func TestJumpDoesNotSlowASequenceOnADistantLink(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const start, roundTrip = 16 << 20, 15 * time.Millisecond

@@ -26,8 +26,8 @@ const (
 	// localDistanceMax is distanceMax for this peer's own disk. Bytes that wait longer leave the processor's caches.
 	localDistanceMax = 2 << 20
 
-	// A reader that has jumped gets 1/jumpDivisor of its sequence read ahead, but at least what a link of fastLinkRate
-	// bytes a second carries in one round trip.
+	// A reader that has jumped gets 1/jumpDivisor of its sequence read ahead, but at least the whole steps that a link
+	// of fastLinkRate bytes a second carries in one round trip.
 	jumpDivisor  = 8
 	fastLinkRate = 1 << 30
 
@@ -53,6 +53,7 @@ type Sequence struct {
 	readAheadEnd      int64 // steps that begin before this offset may be read ahead
 	pauseFrom         int64 // after a seek backwards, nothing from this offset on is read ahead
 	resumeAfter       int64 // that pause ends when the reader has passed this offset
+	readEarlierFrom   int64 // the next offset at which a forgotten sequence began; the kernel may have its pages
 	pace              pace
 }
 
@@ -63,11 +64,12 @@ type Sequence struct {
 // A program that has just opened the file, or has just sought, gets less: it may want only a header, or seek again and
 // then wait behind the fetches. The kernel asks for up to two reads more than its program, so only reads beyond those
 // show that the program goes on.
-func (s *Sequence) advance(off int64, n int, limit int64) int64 {
+func (s *Sequence) advance(off int64, n int, limit, readEarlierFrom int64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	end := off + int64(n)
+	s.readEarlierFrom = readEarlierFrom
 	s.largestRead = max(s.largestRead, int64(n))
 	s.pace.add(time.Now(), max(0, end-s.nextOffset))
 	s.nextOffset = max(s.nextOffset, end)
@@ -113,7 +115,8 @@ func (s *Sequence) isSteady() (steady, narrow bool) {
 // dueEndLocked returns the offset before which the steps of e are due.
 //
 // A program that has jumped, like one that loads the tensors of a model, will probably jump again, and leave the bytes
-// that were read ahead unused. So it gets only a small share of its sequence, unless the round trip needs more.
+// that were read ahead unused. So it gets only a small share of its sequence, and nothing of a part that it has read
+// before, unless the round trip needs more.
 func (s *Sequence) dueEndLocked(cache *Cache, e extent.Extent) int64 {
 	if !s.afterJump {
 		return s.readAheadEnd
@@ -125,9 +128,10 @@ func (s *Sequence) dueEndLocked(cache *Cache, e extent.Extent) int64 {
 		if trip == 0 {
 			return s.readAheadEnd
 		}
-		inFlight = int64(trip.Seconds() * fastLinkRate)
+		inFlight = int64(trip.Seconds()*fastLinkRate) / StepBytes * StepBytes
 	}
-	return min(s.readAheadEnd, s.nextOffset+max(StepBytes, s.sequentialBytes/jumpDivisor, inFlight))
+	end := min(s.nextOffset+max(StepBytes, s.sequentialBytes/jumpDivisor), s.readEarlierFrom)
+	return min(s.readAheadEnd, max(end, s.nextOffset+inFlight))
 }
 
 // requestAhead starts to fetch the part of e that is due, unless this sequence has requested it before. It returns

@@ -9,10 +9,15 @@ import (
 // sequencesMax is the number of sequences that may alternate on one handle. Their read-ahead fits the cache together.
 const sequencesMax = 4
 
+// forgottenStartsMax limits Sequences.forgottenStarts, which begins again when it is full.
+const forgottenStartsMax = 1024
+
 // Sequences assigns the reads through one handle to sequences. The zero value is ready for use.
 type Sequences struct {
 	mu     sync.Mutex
 	recent []*Sequence // the one that was read last comes first
+
+	forgottenStarts []int64 // of the steady sequences that have left recent; ascending
 }
 
 // NoteRead records a read. It returns its sequence, and how many bytes after the read should be read ahead.
@@ -41,7 +46,7 @@ func (r *Sequences) NoteRead(off int64, n int) (*Sequence, int64) {
 		r.recent[0] = s
 	}
 
-	aheadBytes := s.advance(off, n, r.nextSteadyStartLocked(end))
+	aheadBytes := s.advance(off, n, r.nextSteadyStartLocked(end), r.nextForgottenStartLocked(end))
 	r.recent = slices.DeleteFunc(r.recent, s.hasWalkedInto)
 	return s, aheadBytes
 }
@@ -82,8 +87,34 @@ func (r *Sequences) beginLocked(off, end int64) *Sequence {
 	if next <= 0 { // last is the initial sequence, and has had no read
 		r.recent = r.recent[:0]
 	}
-	r.recent = slices.Insert(r.recent[:min(len(r.recent), sequencesMax-1)], 0, s)
+	if len(r.recent) == sequencesMax {
+		r.forgetOldestLocked()
+	}
+	r.recent = slices.Insert(r.recent, 0, s)
 	return s
+}
+
+// forgetOldestLocked removes the sequence that was read longest ago, and keeps only its start.
+func (r *Sequences) forgetOldestLocked() {
+	oldest := r.recent[len(r.recent)-1]
+	r.recent = r.recent[:len(r.recent)-1]
+	if steady, _ := oldest.isSteady(); !steady {
+		return
+	}
+
+	if len(r.forgottenStarts) == forgottenStartsMax {
+		r.forgottenStarts = nil
+	}
+	i, _ := slices.BinarySearch(r.forgottenStarts, oldest.start)
+	r.forgottenStarts = slices.Insert(r.forgottenStarts, i, oldest.start)
+}
+
+// nextForgottenStartLocked returns the first of forgottenStarts from off on, or math.MaxInt64.
+func (r *Sequences) nextForgottenStartLocked(off int64) int64 {
+	if i, _ := slices.BinarySearch(r.forgottenStarts, off); i < len(r.forgottenStarts) {
+		return r.forgottenStarts[i]
+	}
+	return math.MaxInt64
 }
 
 // nextSteadyStartLocked returns the first offset from off on at which a steady sequence began, or math.MaxInt64. The
