@@ -32,3 +32,22 @@ func BenchmarkWrite4MiB(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkReadFromOtherPeer reads one block from a store in memory, which leaves the cost of the pool itself.
+func BenchmarkReadFromOtherPeer(b *testing.B) {
+	fx := newFixture(3, 1)
+	data := randomBlocks(1, 1)
+	pieces, err := fx.Write(b.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 3})
+	if err != nil {
+		b.Fatal(err)
+	}
+	location := pieces[0].Location
+	location.Peers = fx.ids[1:]
+
+	b.ReportAllocs()
+	for b.Loop() {
+		if err := fx.Read(b.Context(), pieces[0].Span, location, data); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
