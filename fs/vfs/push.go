@@ -3,12 +3,13 @@ package vfs
 import (
 	"context"
 	"io"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"dfs/blockstore/hotspot"
 	"dfs/fs/meta"
 	"dfs/fs/vfs/readahead"
+	"dfs/net/bufpool"
 	"dfs/net/fault"
 	"dfs/net/progress"
 )
@@ -43,36 +44,7 @@ type cachePusher struct {
 	fs         *FS
 	readCounts *hotspot.Counter[fileStretch]
 
-	mu           sync.Mutex
-	activePushes int
-	freeBuffers  [][]byte
-}
-
-// takeBuffer begins a push and returns its buffer, or nil if there are too many pushes. putBuffer must follow.
-func (c *cachePusher) takeBuffer() []byte {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.activePushes == pushesMax {
-		return nil
-	}
-	c.activePushes++
-	if n := len(c.freeBuffers); n > 0 {
-		b := c.freeBuffers[n-1]
-		c.freeBuffers = c.freeBuffers[:n-1]
-		return b
-	}
-	return make([]byte, pushBytes)
-}
-
-// putBuffer ends a push. Its buffer is kept for reuse only while other pushes are in progress.
-func (c *cachePusher) putBuffer(b []byte) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.freeBuffers = append(c.freeBuffers, b)
-	c.activePushes--
-	if c.activePushes == 0 {
-		c.freeBuffers = nil
-	}
+	activePushes atomic.Int32
 }
 
 // isSmallRead reports whether a read of n bytes is small. A read of one page always is, because the kernel reads whole
@@ -95,11 +67,13 @@ func (c *cachePusher) noteRandomRead(h *openHandle, off int64, size int) {
 // push puts the whole pages of a stretch into the kernel's cache, unless there are too many pushes or programs here may
 // write the file.
 func (c *cachePusher) push(s fileStretch) {
-	buf := c.takeBuffer()
-	if buf == nil {
+	defer c.activePushes.Add(-1)
+	if c.activePushes.Add(1) > pushesMax {
 		return
 	}
-	defer c.putBuffer(buf)
+
+	buf := bufpool.Get(pushBytes)
+	defer bufpool.Put(buf)
 	c.pushWith(s.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
 		h := newFileHandle(n, OpenMode{Read: true, NoAtime: true})
 		h.sequences.Suppress()
