@@ -180,6 +180,7 @@ func (d *Mount) commonOptions(opts vfs.Options) vfs.Options {
 	opts.Leaving = d.leavingErr
 	opts.Stretch = d.Net.ScaleTimeout
 	opts.Distance = d.distance
+	opts.MinDistance = d.Net.Distance
 	opts.Room = d.Blocks.BlockPoolAdapter
 	opts.DiskAway = d.Blocks.BlockPoolAdapter.diskAway
 	opts.Cramped = d.Store.Cramped.Load

@@ -73,6 +73,9 @@ func addPeers(opts *vfs.Options) {
 	if opts.Distance == nil {
 		opts.Distance = func(cluster.PeerID) time.Duration { return 0 }
 	}
+	if opts.MinDistance == nil {
+		opts.MinDistance = opts.Distance
+	}
 	if opts.DiskAway == nil {
 		opts.DiskAway = func(placement.ExtentLocation) bool { return false }
 	}

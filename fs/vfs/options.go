@@ -57,6 +57,8 @@ type Options struct {
 	Leaving func() error
 	// Distance returns the round trip to a peer, or 0 if it is unknown.
 	Distance func(cluster.PeerID) time.Duration
+	// MinDistance is like Distance, but never includes queues and busy processors. It may be slow to grow.
+	MinDistance func(cluster.PeerID) time.Duration
 	// DiskAway reports whether a peer of a location is without one of its disks.
 	DiskAway func(placement.ExtentLocation) bool
 	// Room lets writes fail on a full drive.
@@ -151,6 +153,7 @@ func (opts *Options) missingParts() (names []string) {
 		"CutOff":       opts.CutOff != nil,
 		"Leaving":      opts.Leaving != nil,
 		"Distance":     opts.Distance != nil,
+		"MinDistance":  opts.MinDistance != nil,
 		"DiskAway":     opts.DiskAway != nil,
 		"Room":         opts.Room != nil,
 		"Space":        opts.Space != nil,

@@ -8,6 +8,7 @@ import (
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/vfs/readahead"
+	"dfs/net/cluster"
 )
 
 // A reader is narrow if the kernel sends its sequential reads in small requests, one for every 128 KiB. That is so in
@@ -36,13 +37,13 @@ func (f *FS) isDistant(st *meta.Inode) bool {
 		m, err = v.ExtentsFrom(st.Ino, st.Size/2, 1)
 		return err
 	})
-	return err == nil && len(m) > 0 && f.isRemote(m[0]) && f.roundTripTo(m[0]) >= distantRTT
+	return err == nil && len(m) > 0 && f.isRemote(m[0]) && roundTripTo(m[0], f.opts.Distance) >= distantRTT
 }
 
 // roundTripTo returns the round trip to the nearest other peer that stores e, or 0 if none is known.
-func (f *FS) roundTripTo(e extent.Extent) (shortest time.Duration) {
+func roundTripTo(e extent.Extent, distance func(cluster.PeerID) time.Duration) (shortest time.Duration) {
 	for _, p := range e.Holders() {
-		if trip := f.opts.Distance(p); trip > 0 && (shortest == 0 || trip < shortest) {
+		if trip := distance(p); trip > 0 && (shortest == 0 || trip < shortest) {
 			shortest = trip
 		}
 	}

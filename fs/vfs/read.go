@@ -27,7 +27,7 @@ func (f *FS) newReadAheadCache(maxBytes int64) *readahead.Cache {
 		Blocks:    f.blocks,
 		Self:      f.opts.Self,
 		MaxBytes:  maxBytes,
-		RoundTrip: f.roundTripTo,
+		RoundTrip: func(e extent.Extent) time.Duration { return roundTripTo(e, f.opts.MinDistance) },
 		Start:     f.background.start,
 	})
 }

@@ -40,7 +40,8 @@ type Options struct {
 	Self     cluster.PeerID // this peer
 	MaxBytes int64          // limit on the size of all cached steps
 
-	// RoundTrip returns the round trip to the nearest peer that stores e, or 0 if it is unknown. It must not block.
+	// RoundTrip returns the round trip to the nearest peer that stores e, or 0 if it is unknown. It must not
+	// include queues, because the read-ahead itself fills them. It must not block.
 	RoundTrip func(e extent.Extent) time.Duration
 
 	// Start runs a fetch in a new goroutine, or returns false if it cannot. It must not block.
