@@ -248,6 +248,9 @@ const (
 	//   - A task has its submitter's limit on open files: plane.RunOptions.OpenFiles.
 	//   - Tasks can run outside the sandbox, and have GPUs: plane.Spec.NoSandbox, GPUs and GPUType, and RecordMachine.
 	//   - An attempt names its GPUs: plane.Take.Cards.
+	//   - A batch stops after a number of failures: plane.Spec.MaxFailures and Sweep, and plane.ResetFailures.
+	//   - A task can follow the end of others, and name its output by its id: plane.Spec.AfterAny and OutPattern.
+	//   - The end of an attempt names its signal, and counts the files it has replaced: plane.Ending.Signal and Replaced.
 	Level28 uint32 = 28
 
 	Floor  = Cooperation // the level of the last release, and the lowest at which this program serves

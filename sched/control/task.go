@@ -62,6 +62,10 @@ type TaskAsk struct {
 
 	GPUs    uint64 `json:"gpus,omitempty"`     // whole cards of one machine; they need NoSandbox
 	GPUType string `json:"gpu_type,omitempty"` // words of the cards' names
+
+	AfterAny    []string `json:"after_any,omitempty"`    // like AfterBatch, but the tasks need only end
+	MaxFailures uint64   `json:"max_failures,omitempty"` // failed tasks that cancel the batch's pending ones; 0: none
+	OutPatterns bool     `json:"out_patterns,omitempty"` // Out has the placeholders of Log with LogMode.Patterns
 }
 
 // Unlimited is the value of TaskAsk.Timeout or TaskAsk.CPU that means no limit. The value 0 selects the default limit.
@@ -153,6 +157,11 @@ type TaskInfo struct {
 	Notes []string `json:"notes,omitempty"` // of dfs about the last attempt, once it has ended
 
 	ReadStdin *bool `json:"read_stdin,omitempty"` // it has read its empty input; nil: not watched, or not known
+
+	Signal      string `json:"signal,omitempty"`         // that has killed the program, such as SIGSEGV
+	Out         string `json:"out,omitempty"`            // directory on the drive that gets the files of DFS_OUT
+	Replaced    uint64 `json:"replaced_files,omitempty"` // number of files that it has replaced in Out
+	MaxFailures uint64 `json:"max_failures,omitempty"`   // as in TaskAsk
 }
 
 // ShownName returns the name of the task in lists.
@@ -221,6 +230,10 @@ func describeTask(t plane.Task) TaskInfo {
 		Notes:        t.Notes,
 		Login:        t.Login,
 		Fed:          t.Fed,
+		Signal:       t.Signal,
+		Out:          t.OutDir(),
+		Replaced:     t.Replaced,
+		MaxFailures:  t.MaxFailures,
 	}
 
 	if limit := time.Duration(t.Timeout); limit < Unlimited {

@@ -9,21 +9,27 @@ import (
 	"dfs/sched/plane"
 )
 
-// dependencyResolver looks up the tasks of --after and the batches of --after-batch for one request. Thousands of its
-// tasks may name the same ones.
+// dependencyResolver looks up the tasks of --after and the batches of --after-batch and --after-any for one request.
+// Thousands of its tasks may name the same ones.
 //
 // To users, a batch is all that one command has submitted. The log knows only its parts: a plane.Batch for each op.
 type dependencyResolver struct {
 	tasks     *taskHandler
 	tasksByID map[string]plane.Task // by the text in the request
-	partsByID map[string][]uint64   // likewise
+	partsByID map[string]batchParts // likewise
 	note      string                // for people: --after may have been meant as --after-batch
 	failedID  uint64                // the first awaited task that has failed or was cancelled
 	retryFlag string                // "--batch " if that task belongs to an awaited batch
 }
 
+// batchParts describes an awaited batch.
+type batchParts struct {
+	open     []uint64 // the parts that have not succeeded, and the part of the named task
+	failedID uint64   // its first task that has failed or was cancelled
+}
+
 func newDependencyResolver(tasks *taskHandler) *dependencyResolver {
-	return &dependencyResolver{tasks: tasks, tasksByID: map[string]plane.Task{}, partsByID: map[string][]uint64{}}
+	return &dependencyResolver{tasks: tasks, tasksByID: map[string]plane.Task{}, partsByID: map[string]batchParts{}}
 }
 
 // addTo gives the tasks of op the dependencies of req.
@@ -32,7 +38,17 @@ func (d *dependencyResolver) addTo(ctx context.Context, op *plane.Submit, req Ta
 	if err != nil {
 		return err
 	}
-	parts, err := d.resolveAfterBatch(ctx, req.AfterBatch)
+	parts, err := d.resolveBatches(ctx, "--after-batch", req.AfterBatch)
+	if err != nil {
+		return err
+	}
+	for _, text := range req.AfterBatch {
+		if failedID := d.partsByID[text].failedID; failedID != 0 && d.failedID == 0 {
+			d.failedID = failedID
+			d.retryFlag = "--batch "
+		}
+	}
+	anyParts, err := d.resolveBatches(ctx, "--after-any", req.AfterAny)
 	if err != nil {
 		return err
 	}
@@ -40,6 +56,7 @@ func (d *dependencyResolver) addTo(ctx context.Context, op *plane.Submit, req Ta
 	for i := range op.Tasks {
 		op.Tasks[i].After = after
 		op.Tasks[i].AfterBatches = parts
+		op.Tasks[i].AfterAny = anyParts
 	}
 	return nil
 }
@@ -98,41 +115,44 @@ func (d *dependencyResolver) resolveAfter(ctx context.Context, idTexts []string)
 	return ids, nil
 }
 
-func (d *dependencyResolver) resolveAfterBatch(ctx context.Context, idTexts []string) (parts []uint64, err error) {
+// resolveBatches returns the open parts of the batches that a flag names.
+func (d *dependencyResolver) resolveBatches(
+	ctx context.Context, flag string, idTexts []string,
+) (parts []uint64, err error) {
 	for _, text := range idTexts {
-		if d.partsByID[text] == nil {
-			d.partsByID[text], err = d.openParts(ctx, text)
+		if d.partsByID[text].open == nil {
+			d.partsByID[text], err = d.findParts(ctx, flag, text)
 			if err != nil {
 				return nil, err
 			}
 		}
-		parts = append(parts, d.partsByID[text]...)
+		parts = append(parts, d.partsByID[text].open...)
 	}
 
 	slices.Sort(parts)
 	parts = slices.Compact(parts)
 	if len(parts) > plane.AfterBatchesMax {
-		err := fault.New("--after-batch", fault.TooBig, "its tasks were submitted in %d parts, and at most %d can "+
+		err := fault.New(flag, fault.TooBig, "its tasks were submitted in %d parts, and at most %d can "+
 			"be awaited", len(parts), plane.AfterBatchesMax)
 		return nil, fault.Advise(err, "dfsctl task wait --batch %s, and then submit the task", idTexts[0])
 	}
 	return parts, nil
 }
 
-// openParts returns the parts of a task's batch that have not succeeded, and always the task's own part.
-func (d *dependencyResolver) openParts(ctx context.Context, id string) ([]uint64, error) {
+// findParts examines the batch of a task.
+func (d *dependencyResolver) findParts(ctx context.Context, flag, id string) (batchParts, error) {
 	refusal := func(format string, args ...any) error {
-		return fault.New("--after-batch", fault.Refused, format, args...)
+		return fault.New(flag, fault.Refused, format, args...)
 	}
 
 	task, err := d.find(ctx, id)
 	if err != nil {
-		return nil, err
+		return batchParts{}, err
 	}
 	spec := d.tasks.specOf(task)
 	if spec.Private != "" {
-		return nil, fault.Advise(refusal("task %d is confidential, so its batch is not known here", task.ID),
-			"the same command on %s", task.Home)
+		err := refusal("task %d is confidential, so its batch is not known here", task.ID)
+		return batchParts{}, fault.Advise(err, "the same command on %s", task.Home)
 	}
 
 	batch := batchKeyOf(task.Owner, spec)
@@ -152,28 +172,28 @@ func (d *dependencyResolver) openParts(ctx context.Context, id string) ([]uint64
 		}
 	})
 
-	switch {
-	case err != nil:
-		return nil, err
-	case count < batch.name.Size:
-		return nil, fault.Advise(refusal("%d of the batch's %d tasks are not submitted, or have left the history",
-			batch.name.Size-count, batch.name.Size), "submit the batch with --detach, which submits all at once")
-	case failed.ID != 0 && d.failedID == 0:
-		d.failedID = failed.ID
-		d.retryFlag = "--batch "
+	if err != nil {
+		return batchParts{}, err
 	}
-	return slices.Compact(parts), nil
+	if count < batch.name.Size {
+		err := refusal("%d of the batch's %d tasks are not submitted, or have left the history",
+			batch.name.Size-count, batch.name.Size)
+		return batchParts{}, fault.Advise(err, "submit the batch with --detach, which submits all at once")
+	}
+	return batchParts{open: slices.Compact(parts), failedID: failed.ID}, nil
 }
 
-// batchPrerequisites explains why a task waits for the batches of its --after-batch.
+// batchPrerequisites explains why a task waits for the batches of its --after-batch and --after-any.
 func (t *taskHandler) batchPrerequisites(ctx context.Context, task plane.Task) ([]string, error) {
-	if len(task.AfterBatches) == 0 {
+	batches := slices.Concat(task.AfterBatches, task.AfterAny)
+	if len(batches) == 0 {
 		return nil, nil
 	}
 
 	var open []plane.Task
-	err := t.forEachTask(ctx, slices.Min(task.AfterBatches), func(other plane.Task) {
-		if other.State != plane.TaskDone && slices.Contains(task.AfterBatches, other.Batch) {
+	err := t.forEachTask(ctx, slices.Min(batches), func(other plane.Task) {
+		if (other.State != plane.TaskDone && slices.Contains(task.AfterBatches, other.Batch)) ||
+			(!other.State.Ended() && slices.Contains(task.AfterAny, other.Batch)) {
 			open = append(open, other)
 		}
 	})

@@ -40,7 +40,7 @@ func TestAfterBatchWaitsForWholeBatch(t *testing.T) {
 	if info := must[TaskInfo](t)(s.tasks.info(ctx, follower)); !strings.Contains(info.Reasons[0], "waits for 4 of") {
 		t.Error(info.Reasons)
 	}
-	if _, err := newDependencyResolver(s.tasks).openParts(asMember(ctx, plane.MemberOwner(1000)),
+	if _, err := newDependencyResolver(s.tasks).findParts(asMember(ctx, plane.MemberOwner(1000)), "--after-batch",
 		ids[0]); fault.KindOf(err) != fault.NotExist {
 		t.Errorf("a member follows the batch of another: %v", err)
 	}

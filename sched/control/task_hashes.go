@@ -33,7 +33,8 @@ func cacheKey(req TaskAsk, options plane.RunOptions, inputs []plane.Input) ([]by
 	runtimeVerifies := req.Runtime != "native" && req.Runtime != "wasm"
 	verifiable := req.Function != "" && len(req.Inputs) == 0 && runtimeVerifies
 	hasEffects := req.Confidential || req.Network || req.NoSandbox || req.Fed || req.Array != nil || req.Out != "" ||
-		req.Log+req.ErrorLog != "" || req.LogMode != LogMode{} || len(req.After)+len(req.AfterBatch)+len(req.Claims) > 0
+		req.Log+req.ErrorLog != "" || req.LogMode != LogMode{} ||
+		len(req.After)+len(req.AfterBatch)+len(req.AfterAny)+len(req.Claims) > 0
 	switch {
 	case req.Cached == nil && (hasEffects || !verifiable), req.Cached != nil && !*req.Cached:
 		return nil, nil

@@ -13,6 +13,9 @@ import (
 type TaskRetry struct {
 	TaskName
 	Limits RetryLimits `json:"limits,omitzero"`
+
+	// KeepsFailures leaves the batch's count for TaskAsk.MaxFailures as it is. Otherwise the retry resets it.
+	KeepsFailures bool `json:"keeps_failures,omitempty"`
 }
 
 // RetryLimits replace the limits of a task. They are as in TaskAsk, but 0 keeps the present value.
@@ -53,6 +56,12 @@ func (s *taskSubmitter) retry(ctx context.Context, req TaskRetry) (Retried, erro
 	task, err := s.tasks.find(ctx, req.ID)
 	if err != nil {
 		return Retried{}, err
+	}
+
+	if task.MaxFailures > 0 && !req.KeepsFailures {
+		if _, err := s.log.propose(ctx, &plane.ResetFailures{ID: task.ID}); err != nil {
+			return Retried{}, err
+		}
 	}
 
 	doc := Retried{Done: Done{Schema: Schema, Name: taskID(task.ID)}, CanRevive: true}

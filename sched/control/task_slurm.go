@@ -60,6 +60,21 @@ func setLogs(spec *plane.Spec, req TaskAsk, user string) {
 	}
 }
 
+// setOutDir is like setLogs, for the directory of the task's files.
+func setOutDir(spec *plane.Spec, req TaskAsk, user string) {
+	if !req.OutPatterns {
+		return
+	}
+
+	req.LogMode.Patterns = true
+	dir, _ := logPattern(req, req.Out, user, spec.Index)
+	spec.OutPattern = dir.Has()
+	spec.Out = dir.Text()
+	if spec.OutPattern {
+		spec.Out = string(dir)
+	}
+}
+
 // logPattern fills in the symbols of a log's name that req determines. It also reports whether the tasks of an array
 // share the file. An array of one task does, because it may repeat a part of a larger one.
 func logPattern(req TaskAsk, name, user string, index uint64) (p slurm.Pattern, isShared bool) {

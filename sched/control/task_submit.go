@@ -121,6 +121,7 @@ func (s *taskSubmitter) buildSubmitOp(
 	user := cmp.Or(s.tasks.logins.of(req.Owner), plane.OwnerName(req.Owner))
 	for i := range op.Tasks {
 		setLogs(&op.Tasks[i], req, user)
+		setOutDir(&op.Tasks[i], req, user)
 	}
 
 	if req.Confidential && member == "" {
@@ -178,6 +179,10 @@ func (s *taskSubmitter) buildSpec(ctx context.Context, req TaskAsk, languages *l
 		Claims:     sortedAmounts(req.Claims),
 		Like:       similarityHashes(req),
 		TrustCache: req.Cached != nil && *req.Cached,
+	}
+	if req.MaxFailures > 0 {
+		spec.MaxFailures = req.MaxFailures
+		spec.Sweep = options.Batch.Random
 	}
 
 	if req.Fed && (req.Retries > 0 || req.Array != nil) {
@@ -285,6 +290,9 @@ func publicSpec(spec plane.Spec, owner string) plane.Spec {
 		NoSandbox:    spec.NoSandbox,
 		GPUs:         spec.GPUs,
 		GPUType:      spec.GPUType,
+		AfterAny:     spec.AfterAny,
+		MaxFailures:  spec.MaxFailures,
+		Sweep:        spec.Sweep,
 	}
 }
 

@@ -100,6 +100,7 @@ var opsByNumber = []func() Op{
 	56: func() Op { return &Revive{} },
 	57: func() Op { return &RenewFor{} },
 	58: func() Op { return &RecordMachine{} },
+	59: func() Op { return &ResetFailures{} },
 }
 
 // Encode returns the body of a proposal: the tag of the part, the number of the op, and its fields.

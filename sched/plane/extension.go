@@ -62,13 +62,19 @@ func (s *Spec) hasSafeDefaultsFields() bool {
 }
 
 // hasLevel28Fields reports whether s uses a field that level.Level28 has added to its encoding.
-func (s *Spec) hasLevel28Fields() bool { return s.NoSandbox || s.GPUs > 0 || s.GPUType != "" }
+func (s *Spec) hasLevel28Fields() bool {
+	return s.NoSandbox || s.GPUs > 0 || s.GPUType != "" || len(s.AfterAny) > 0 || s.MaxFailures > 0 || s.Sweep > 0 ||
+		s.OutPattern
+}
 
 // level28Fields lists the fields of level.Level28.
 func (s *Spec) level28Fields(f *wire.FieldCodec) {
 	wire.Bools(f, &s.NoSandbox)
 	wire.Uints(f, &s.GPUs)
 	wire.String(f, &s.GPUType, NameMax)
+	wire.List(f, &s.AfterAny, AfterBatchesMax, func(v *uint64) { wire.Uints(f, v) })
+	wire.Uints(f, &s.MaxFailures, &s.Sweep)
+	wire.Bools(f, &s.OutPattern)
 }
 
 // safeDefaultsFields lists the fields of level.SafeDefaults.

@@ -13,6 +13,7 @@ import (
 // then has the ids of the earlier tasks, and its Outcome is the constant Repeat.
 //
 // A task that follows a failed or cancelled one is created as cancelled. Below level.Cooperation, the op is refused.
+// A task of a stopped sweep is created as cancelled too.
 type Submit struct {
 	Owner   string
 	Key     string // idempotency key; "": none
@@ -99,6 +100,7 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 		t.Batch = batch.First
 		batch.Stored++
 		batch.Size++
+		m.updateSweep(&t, func(c *sweepCounts) { c.Stored++ })
 
 		if m.reuseResult(schedule, &t) {
 			cacheHits = append(cacheHits, t)
@@ -106,7 +108,7 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 		}
 
 		if acceptsObstacles {
-			if cause := m.findObstacle(&t, obstacles); cause.id != 0 {
+			if cause := m.findObstacle(&t, obstacles); cause.id != 0 || cause.isStopped {
 				cancelled = append(cancelled, t)
 				causes = append(causes, cause)
 				continue
@@ -114,12 +116,10 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 		}
 
 		schedule.Pending++
-		if err := m.awaitDependencies("task submit", &t); err != nil {
+		if err := m.awaitPredecessors("task submit", &t, remainders); err != nil {
 			return Result{}, err
 		}
-		if err := m.awaitBatches("task submit", &t, remainders); err != nil {
-			return Result{}, err
-		}
+		m.listInSweep(&t)
 		if t.Waits != ForDependency {
 			m.admitTask(schedule, &batch, &t)
 		}
@@ -201,6 +201,16 @@ func (m *stateMutator) checkClaims(specs []Spec) error {
 		}
 	}
 	return nil
+}
+
+// awaitPredecessors records that t must wait for all unfinished tasks that it follows. remainders is as for
+// awaitBatches.
+func (m *stateMutator) awaitPredecessors(op string, t *Task, remainders map[uint64]uint64) error {
+	if err := m.awaitDependencies(op, t); err != nil {
+		return err
+	}
+	m.awaitEnds(t)
+	return m.awaitBatches(op, t, remainders)
 }
 
 // awaitDependencies records that t must wait for the unfinished tasks in t.After (dfsctl run --after). The error is

@@ -80,7 +80,7 @@ type WaitReason uint8
 const (
 	ForPeer       WaitReason = iota // for a peer to take it: the task is ready
 	ForBackoff                      // for the end of the pause after a failed attempt
-	ForDependency                   // for the success of the tasks in Spec.After and Spec.AfterBatches
+	ForDependency                   // for the tasks in Spec.After, Spec.AfterBatches and Spec.AfterAny
 	ForArray                        // for another task of its batch to end: only Batch.AtOnce may be active
 )
 
@@ -89,9 +89,9 @@ const (
 //
 // A confidential task keeps its details out of the log. Its Spec in the log has only the fields Home, Private,
 // Priority, Retries, Once and After, for a member Network and Login, since level.WayBack CPUs, Memory and AfterBatches,
-// the limits of a RetryWith op, and NoSandbox, GPUs and GPUType. The peer that submitted the task stores the full Spec,
-// and later the Ending, in a local JSON file (worker.Secret). Because of these files, the JSON names of the fields of
-// Spec and Ending must not change.
+// the limits of a RetryWith op, and NoSandbox, GPUs, GPUType, AfterAny, MaxFailures and Sweep. The peer that submitted
+// the task stores the full Spec, and later the Ending, in a local JSON file (worker.Secret). Because of these files,
+// the JSON names of the fields of Spec and Ending must not change.
 type Spec struct {
 	Name     string   // the program's name, as shown to users
 	Runtime  string   // one of Runtimes; see also ForTrusting
@@ -159,6 +159,11 @@ type Spec struct {
 	NoSandbox bool   `json:",omitempty" level:"28"` // run as an ordinary process, on a machine that admits the task
 	GPUs      uint64 `json:",omitempty" level:"28"` // whole cards of one machine; only with NoSandbox
 	GPUType   string `json:",omitempty" level:"28"` // words that the names of these cards must have; "": any
+
+	AfterAny    []uint64 `json:",omitempty" level:"28"` // like AfterBatches, but their tasks need only end
+	MaxFailures uint64   `json:",omitempty" level:"28"` // failed tasks that stop its sweep; 0: no limit
+	Sweep       uint64   `json:",omitempty" level:"28"` // common to the tasks that share MaxFailures; 0: its Batch
+	OutPattern  bool     `json:",omitempty" level:"28"` // Out is a slurm.Pattern; see Task.OutDir
 }
 
 func (s *Spec) fields(f *wire.FieldCodec) {
@@ -319,6 +324,9 @@ type Ending struct {
 	Notes []string `json:",omitempty" level:"25"` // of dfs about the attempt, for people; each is one line
 
 	Stdin StdinUse `json:",omitempty" level:"26"` // only with RunOptions.WatchStdin
+
+	Signal   string `json:",omitempty" level:"28"` // that has killed the program, such as SIGSEGV
+	Replaced uint64 `json:",omitempty" level:"28"` // number of files that the attempt has replaced in Spec.Out
 }
 
 // StdinUse tells whether a program has read its empty standard input.
@@ -339,13 +347,18 @@ func (e *Ending) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &e.Peak)
 	wire.Ints(f, &e.Ran)
 
-	added := trueResultsFields.when(len(e.Notes) > 0) | safeDefaultsFields.when(e.Stdin != StdinUnknown)
-	added = boolWithAddedFields(f, &e.Repeatable, added, trueResultsFields|safeDefaultsFields)
+	added := trueResultsFields.when(len(e.Notes) > 0) | safeDefaultsFields.when(e.Stdin != StdinUnknown) |
+		level28Fields.when(e.hasLevel28Fields())
+	added = boolWithAddedFields(f, &e.Repeatable, added, trueResultsFields|safeDefaultsFields|level28Fields)
 	if added&trueResultsFields != 0 {
 		wire.List(f, &e.Notes, NotesMax, func(s *string) { wire.String(f, s, NoteMax) })
 	}
 	if added&safeDefaultsFields != 0 {
 		wire.Byte(f, (*byte)(&e.Stdin))
+	}
+	if added&level28Fields != 0 {
+		wire.String(f, &e.Signal, NameMax)
+		wire.Uints(f, &e.Replaced)
 	}
 }
 

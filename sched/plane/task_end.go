@@ -7,7 +7,7 @@ import (
 )
 
 // endTask gives a task its final state. It then admits the next task of the array, and makes the dependents of t ready
-// or cancels them. The dependents are the tasks that name t in After, or its batch in AfterBatches.
+// or cancels them. The dependents are the tasks that name t in After, or its batch in AfterBatches or AfterAny.
 func (m *stateMutator) endTask(schedule *Schedule, t *Task, state TaskState) {
 	wasActive := t.Waits == ForPeer || t.Waits == ForBackoff
 	t.State = state
@@ -32,7 +32,10 @@ func (m *stateMutator) endTask(schedule *Schedule, t *Task, state TaskState) {
 		m.admitNextOfBatch(schedule, t.Batch)
 	}
 	decidesFollowers := m.countEndInBatch(t)
-	if keys, _ := m.scanKeys(key(keyDependent, t.ID), nil, 1); len(keys) > 0 || decidesFollowers {
+	endsBatch := m.countEndForFollowers(t)
+	stopsSweep := m.countEndInSweep(t)
+	keys, _ := m.scanKeys(key(keyDependent, t.ID), nil, 1)
+	if len(keys) > 0 || decidesFollowers || endsBatch || stopsSweep {
 		m.updateDependents(schedule, t)
 	}
 	if !m.deferPruning {
@@ -64,7 +67,8 @@ func trailingID(k []byte) uint64 { return binary.BigEndian.Uint64(k[len(k)-8:]) 
 const dependentsPerOpMax = 100
 
 // updateDependents handles the tasks that wait for the ended task t. If t has succeeded, each of them becomes ready,
-// unless it waits for another task too. If t has not succeeded, they are cancelled.
+// unless it waits for another task too. If t has not succeeded, they are cancelled, except for those that only
+// wait for its end. If the failure of t has stopped its sweep, the pending tasks of the sweep are cancelled too.
 //
 // The work is spread over several ops, so that no op becomes huge. One op handles at most dependentsPerOpMax tasks. If
 // more are left, it sets an alarm without delay, and the Ring op of that alarm continues. Cancelling a dependent also
@@ -76,18 +80,25 @@ func (m *stateMutator) updateDependents(schedule *Schedule, t *Task) {
 		return
 	}
 
-	keys, _ := m.scanKeys(key(keyDependent, t.ID), nil, dependentsPerOpMax)
-	keys = append(keys, m.followerKeys(t, dependentsPerOpMax-len(keys))...)
-	for _, k := range keys {
-		m.delete(k)
-		var dependent Task
-		if m.load(key(keyTask, trailingID(k)), &dependent) && dependent.State == TaskPending &&
-			dependent.Waits == ForDependency {
-			m.updateDependent(schedule, t, &dependent)
+	left := dependentsPerOpMax
+	forEachPending := func(keys [][]byte, update func(*Task)) {
+		left -= len(keys)
+		for _, k := range keys {
+			m.delete(k)
+			var other Task
+			if m.load(key(keyTask, trailingID(k)), &other) && other.State == TaskPending {
+				update(&other)
+			}
 		}
 	}
 
-	if len(keys) == dependentsPerOpMax {
+	keys, _ := m.scanKeys(key(keyDependent, t.ID), nil, left)
+	keys = append(keys, m.followerKeys(t, left-len(keys))...)
+	forEachPending(keys, func(dependent *Task) { m.updateDependent(schedule, t, dependent) })
+	forEachPending(m.anyFollowerKeys(t, left), func(follower *Task) { m.releaseDependent(schedule, follower) })
+	forEachPending(m.stoppedKeys(t, left), func(sibling *Task) { m.cancelIfStopped(schedule, sibling) })
+
+	if left == 0 {
 		m.armAlarm(Alarm{ID: t.ID})
 	} else {
 		m.disarmAlarm(t.ID)
@@ -95,12 +106,17 @@ func (m *stateMutator) updateDependents(schedule *Schedule, t *Task) {
 }
 
 func (m *stateMutator) updateDependent(schedule *Schedule, t, dependent *Task) {
-	if t.State != TaskDone {
+	if t.State == TaskDone {
+		m.releaseDependent(schedule, dependent)
+	} else if dependent.Waits == ForDependency {
 		m.removePending(schedule, dependent)
 		m.cancelFollower(schedule, dependent, obstacle{id: t.ID, state: t.State})
-		return
 	}
-	if m.hasOpenDependency(dependent) {
+}
+
+// releaseDependent admits a pending task if it has waited for others, and no longer does.
+func (m *stateMutator) releaseDependent(schedule *Schedule, dependent *Task) {
+	if dependent.Waits != ForDependency || m.hasOpenDependency(dependent) {
 		return
 	}
 
@@ -139,6 +155,7 @@ func (m *stateMutator) pruneEnded(schedule *Schedule) {
 		m.delete(k)
 		m.delete(key(keyTask, t.ID))
 		schedule.Remembered--
+		m.updateSweep(&t, func(c *sweepCounts) { c.Stored-- })
 
 		var batch Batch
 		if !m.load(key(keyBatch, t.Batch), &batch) {

@@ -94,13 +94,16 @@ func (m *stateMutator) followerKeys(t *Task, limit int) [][]byte {
 	return keys
 }
 
-// dependencyKeys returns the keys that t has while it waits for all of Spec.After and Spec.AfterBatches.
+// dependencyKeys returns the keys that t has while it waits for all tasks that it follows.
 func (t *Task) dependencyKeys() (keys [][]byte) {
 	for _, id := range t.After {
 		keys = append(keys, key(keyDependent, id, t.ID))
 	}
 	for _, batch := range t.AfterBatches {
 		keys = append(keys, key(keyFollower, batch, t.ID))
+	}
+	for _, batch := range t.AfterAny {
+		keys = append(keys, key(keyAnyFollower, batch, t.ID))
 	}
 	return keys
 }

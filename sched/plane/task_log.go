@@ -25,13 +25,21 @@ func (t *Task) LogFiles() (log, errorLog string) {
 	if !t.LogMode.Patterns {
 		return t.Log, t.ErrorLog
 	}
+	return t.fillPattern(t.Log), t.fillPattern(t.ErrorLog)
+}
 
-	fill := func(name string) string {
-		p := slurm.Pattern(name).WithNumber(slurm.JobID, t.ID).WithNumber(slurm.ArrayID, t.Batch)
-		if t.Peer != "" {
-			p = p.WithText(slurm.Node, t.Peer)
-		}
-		return p.Text()
+// OutDir is like LogFiles, for Out.
+func (t *Task) OutDir() string {
+	if !t.OutPattern {
+		return t.Out
 	}
-	return fill(t.Log), fill(t.ErrorLog)
+	return t.fillPattern(t.Out)
+}
+
+func (t *Task) fillPattern(name string) string {
+	p := slurm.Pattern(name).WithNumber(slurm.JobID, t.ID).WithNumber(slurm.ArrayID, t.Batch)
+	if t.Peer != "" {
+		p = p.WithText(slurm.Node, t.Peer)
+	}
+	return p.Text()
 }

@@ -27,6 +27,7 @@ func (o *Retry) apply(m *stateMutator) (Result, error) {
 func (m *stateMutator) retryNow(t *Task) (Result, error) {
 	t.After = nil
 	t.AfterBatches = nil
+	t.AfterAny = nil
 	return m.reopenTask(t)
 }
 
@@ -63,10 +64,7 @@ func (m *stateMutator) requeueTask(t *Task, remainders map[uint64]uint64) (Resul
 				"task %d, which it follows, has left the history", id)
 		}
 	}
-	if err := m.awaitDependencies("task retry", t); err != nil {
-		return Result{}, err
-	}
-	if err := m.awaitBatches("task retry", t, remainders); err != nil {
+	if err := m.awaitPredecessors("task retry", t, remainders); err != nil {
 		return Result{}, err
 	}
 
@@ -127,6 +125,7 @@ func (o *RetryWith) SetLimits(s *Spec) {
 func (s Spec) Unchanging() Spec {
 	s.After = nil
 	s.AfterBatches = nil
+	s.AfterAny = nil
 	s.Timeout = 0
 	s.Memory = 0
 	s.CPUs = 0
@@ -167,8 +166,12 @@ func notRetriableError(t *Task) error {
 	return fault.New("task retry", fault.Conflict, "%d is %s", t.ID, t.State)
 }
 
-// reopenTask makes an ended task pending.
+// reopenTask makes an ended task pending. The error is fault.Stale if its sweep is stopped: see ResetFailures.
 func (m *stateMutator) reopenTask(t *Task) (Result, error) {
+	if m.isSweepStopped(t) {
+		return Result{}, fault.New("task retry", fault.Stale, "the batch has reached --max-failures again")
+	}
+
 	schedule := m.loadSchedule()
 	if err := m.takeQueueRoom("task retry", schedule, t.Owner, 1); err != nil {
 		return Result{}, err
@@ -189,6 +192,8 @@ func (m *stateMutator) reopenTask(t *Task) (Result, error) {
 	t.Lost = 0
 	t.endSeq = 0
 	t.Submitted = m.opCtx.Time
+	m.listInSweep(t)
+	m.countRetryForFollowers(t)
 	m.recordRestarter(t)
 	if !m.isPinnedToPeer(t) {
 		t.OnlyPeer = ""

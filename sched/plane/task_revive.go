@@ -42,9 +42,13 @@ type obstacle struct {
 	id          uint64 // of the first predecessor that has failed or was cancelled; 0: none
 	state       TaskState
 	isForgotten bool // a predecessor has left the history
+	isStopped   bool // its own sweep is stopped
 }
 
 func (o obstacle) String() string {
+	if o.id == 0 && o.isStopped {
+		return StoppedText
+	}
 	return fmt.Sprintf("task %d, which it follows, has %s", o.id, o.state)
 }
 
@@ -58,6 +62,7 @@ func (o *obstacle) add(other obstacle) {
 
 // findObstacle examines the predecessors of t, and changes nothing. byBatch caches the results for batches in one op.
 func (m *stateMutator) findObstacle(t *Task, byBatch map[uint64]obstacle) (found obstacle) {
+	found.isStopped = m.isSweepStopped(t)
 	for _, id := range t.After {
 		found.add(m.obstacleOf(id))
 	}
@@ -96,12 +101,12 @@ func (m *stateMutator) batchIDs(first uint64) (ids []uint64) {
 	return ids
 }
 
-// cancelFollower ends t, which waits in no list, because a predecessor has not succeeded.
+// cancelFollower ends t, which waits in no list, because a predecessor has not succeeded or its sweep is stopped.
 func (m *stateMutator) cancelFollower(schedule *Schedule, t *Task, cause obstacle) {
 	t.Waits = ForDependency // it does not count as an active task of its array
 	t.Ended = m.opCtx.Time
 	t.Ending = Ending{Cause: "cancelled", Error: cause.String()}
-	t.Revivable = m.hasLevel(level.Cooperation)
+	t.Revivable = cause.id != 0 && m.hasLevel(level.Cooperation)
 	m.endTask(schedule, t, TaskCancelled)
 }
 

@@ -287,6 +287,7 @@ func (p *SidecarBackend) Propose(ctx context.Context, op plane.Op) (plane.Result
 	}
 	if p.State.Machine.Level() < level.Level28 {
 		plane.DropFileLimits(op)
+		plane.DropEndingDetails(op)
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, planeTimeout)
