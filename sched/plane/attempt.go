@@ -55,7 +55,7 @@ func (o *Take) apply(m *stateMutator) (Result, error) {
 	for i, id := range o.IDs {
 		var t Task
 		if !m.load(key(keyTask, id), &t) || t.State != TaskPending || t.Waits != ForPeer || !t.mayRunOn(o.Peer) ||
-			uint64(o.cardsAt(i).Len()) != t.GPUs || !m.takeClaims(&t) {
+			m.cancelIfStopped(sched, &t) || uint64(o.cardsAt(i).Len()) != t.GPUs || !m.takeClaims(&t) {
 			continue
 		}
 		if err := m.addOwned(o.Session, keyTask, idName(id)); err != nil {

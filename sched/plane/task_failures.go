@@ -87,7 +87,8 @@ func (m *stateMutator) stoppedKeys(t *Task, limit int) [][]byte {
 	return keys
 }
 
-// cancelIfStopped cancels a pending task whose sweep is stopped, and reports whether it has.
+// cancelIfStopped cancels a pending task whose sweep is stopped, and reports whether it has. Take calls it too, so
+// that no task starts before the stop has reached it, or after a failed or lost attempt.
 func (m *stateMutator) cancelIfStopped(schedule *Schedule, t *Task) bool {
 	if t.State != TaskPending || !m.isSweepStopped(t) {
 		return false
@@ -96,6 +97,7 @@ func (m *stateMutator) cancelIfStopped(schedule *Schedule, t *Task) bool {
 	m.removePending(schedule, t)
 	t.Ending = Ending{Cause: "cancelled", Error: StoppedText}
 	m.endTask(schedule, t, TaskCancelled)
+	m.notifyTopic(TopicTasks)
 	return true
 }
 
