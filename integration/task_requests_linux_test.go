@@ -41,9 +41,8 @@ func TestRefusalOfMisreadOptionShowsCommandThatWorks(t *testing.T) {
 		ann.run("cd ann; "+commandAfter(t, refusal, "next: ")+c.check, 0, c.want)
 	}
 
-	ann.run("cd ann; dfsctl run --array 1-2 --out o{} -- true", 125, "--each --out 'o{}'")
-	ann.run("cd ann; dfsctl run --array 1-2 --out o%03a -- true", 125, "--each --out 'o{}'")
-	ann.run("cd ann; dfsctl run --each --out o%j -- true ::: a b", 125, "write --out 'o{#}'")
+	ann.run("cd ann; dfsctl run --out o{} -- true", 125, "in --out, {} has no value")
+	ann.run("cd ann; dfsctl run --each --out o%a -- true ::: a b", 125, "--out 'o{#}'")
 	ann.run("cd ann; dfsctl run --array 1-2 --out my%20album -- true", 0, "2 of 2 done")
 	ann.run("cd ann; dfsctl run --function main shebang.py", 0, "42\n")
 	ann.run("cd ann; dfsctl run --memory 104857600 --args '[]' -- echo bytes", 0, "bytes\n")

@@ -151,6 +151,7 @@ func (r *Runner) runNative(p *Process) Outcome {
 		p.note("the machine is out of memory; --memory reserves some for a task")
 	}
 	if out.ExitCode != 0 && out.Cause != Refused {
+		out.Signal = exit.Signal
 		explainLimits(&out, &spec, exit, string(p.lastOutput))
 	}
 

@@ -30,6 +30,7 @@ func (c ExitCause) String() string { return causeText[c] }
 type Outcome struct {
 	Cause         ExitCause
 	ExitCode      int             // 128 + the signal that ended it; 1 after an error in a function
+	Signal        string          // the name of that signal, if the kernel has reported it
 	Result        json.RawMessage // of Function
 	Err           string          // the error of the program with its traceback, or the exceeded limit
 	Runtime       string          // the runtime that ran it, which Auto chose

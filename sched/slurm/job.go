@@ -22,6 +22,7 @@ type Job struct {
 	Dir       string
 	Node      string
 	AfterOK   []string // ids of jobs
+	AfterAny  []string
 	NoRequeue bool
 
 	Tasks, TasksPerNode uint64
@@ -251,15 +252,22 @@ func setExport(j *Job, value string) error {
 	return nil
 }
 
-var afterOK = regexp.MustCompile(`^afterok(:\d+)+$`)
+var dependency = regexp.MustCompile(`^(afterok|afterany)(:\d+)+$`)
 
 func setDependency(j *Job, value string) error {
 	j.AfterOK = nil
+	j.AfterAny = nil
 	for condition := range strings.SplitSeq(value, ",") {
-		if !afterOK.MatchString(condition) {
-			return errors.New("the only dependency is afterok with the ids of tasks, such as afterok:20:21")
+		if !dependency.MatchString(condition) {
+			return errors.New("the only dependencies are afterok and afterany with task ids, such as afterok:20:21")
 		}
-		j.AfterOK = append(j.AfterOK, strings.Split(condition, ":")[1:]...)
+
+		words := strings.Split(condition, ":")
+		if words[0] == "afterok" {
+			j.AfterOK = append(j.AfterOK, words[1:]...)
+		} else {
+			j.AfterAny = append(j.AfterAny, words[1:]...)
+		}
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"dfs/net/fault"
@@ -30,7 +31,7 @@ func attemptPrefix(outDir string, task uint64) string {
 // prepareOutDir creates the hidden directory of the attempt. It removes the hidden directories of the task's earlier
 // attempts.
 func (w *Worker) prepareOutDir(job *Job, token uint64) error {
-	outDir := job.Task.Out
+	outDir := job.Task.OutDir()
 	if outDir == "" {
 		return nil
 	}
@@ -47,7 +48,7 @@ func (j *Job) asOwner(fn func(mount string) error) error {
 }
 
 func makeAttemptDir(job *Job, mount string, token uint64) error {
-	outDir := job.Task.Out
+	outDir := job.Task.OutDir()
 	mode := fs.FileMode(0o755)
 	if opts, _ := job.Task.RunOptions(); opts.Umask != nil {
 		mode = fs.ModePerm &^ fs.FileMode(*opts.Umask)
@@ -76,22 +77,32 @@ func (w *Worker) publishOutDir(ctx context.Context, a *localAttempt, job *Job, o
 		return
 	}
 
+	outDir := job.Task.OutDir()
+	var replaced []string
 	var err error
 	if op.OK() {
 		if !w.awaitSession(ctx, a.Session) {
 			err = fault.New("task output", fault.Stale, "this peer's time was over")
 		} else {
-			err = job.asOwner(func(mount string) error {
-				return moveInto(filepath.Join(mount, job.Out), filepath.Join(mount, job.Task.Out))
+			err = job.asOwner(func(mount string) (err error) {
+				replaced, err = moveInto(filepath.Join(mount, job.Out), filepath.Join(mount, outDir))
+				return err
 			})
 		}
 	}
 
 	// The failure is not the program's, so the task may be tried again.
 	if err != nil {
-		markRefused(op, fault.Wrap("publish "+job.Task.Out, err))
+		markRefused(op, fault.Wrap("publish "+outDir, err))
 		op.NoRetry = false
 	}
+	if len(replaced) > 0 {
+		note := replacedNote(outDir, replaced)
+		op.Replaced = uint64(len(replaced))
+		op.Notes = append([]string{note}, op.Notes...) // only the first notes are stored
+		fmt.Fprintf(job.Output.Writer(Stderr), "dfs: note: %s\n", note)
+	}
+
 	if err := job.asOwner(func(mount string) error { return os.RemoveAll(filepath.Join(mount, job.Out)) }); err != nil {
 		w.opts.Logger.Warn("cannot publish or remove the files of an attempt", "task", job.Task.ID, "dir", job.Out,
 			"err", err)
@@ -99,24 +110,53 @@ func (w *Worker) publishOutDir(ctx context.Context, a *localAttempt, job *Job, o
 }
 
 // moveInto renames a directory. If the target exists, moveInto moves the contents instead, and replaces files of the
-// same name.
-func moveInto(from, to string) error {
+// same name. It returns the paths of those files below the target, also after an error.
+func moveInto(from, to string) (replaced []string, err error) {
 	if _, err := os.Lstat(to); errors.Is(err, fs.ErrNotExist) {
 		// Another task with the same --out may have created the target meanwhile.
 		if err := os.Rename(from, to); !errors.Is(err, fs.ErrExist) {
-			return err
+			return nil, err
 		}
 	}
 
 	entries, err := os.ReadDir(from)
 	for _, e := range entries {
-		source := filepath.Join(from, e.Name())
-		target := filepath.Join(to, e.Name())
+		move := moveFile
 		if e.IsDir() {
-			err = errors.Join(err, moveInto(source, target))
-		} else {
-			err = errors.Join(err, os.Rename(source, target))
+			move = moveInto
+		}
+
+		names, moveErr := move(filepath.Join(from, e.Name()), filepath.Join(to, e.Name()))
+		err = errors.Join(err, moveErr)
+		for _, name := range names {
+			replaced = append(replaced, path.Join(e.Name(), name))
 		}
 	}
-	return err
+	return replaced, err
+}
+
+// moveFile is like moveInto, for a file. Its only path is ".".
+func moveFile(from, to string) (replaced []string, err error) {
+	absentErr := renameIfAbsent(from, to)
+	if absentErr == nil {
+		return nil, nil
+	}
+	if err := os.Rename(from, to); err != nil || !errors.Is(absentErr, fs.ErrExist) {
+		return nil, err
+	}
+	return []string{"."}, nil
+}
+
+// replacedNote names the files that an attempt has replaced in dir.
+func replacedNote(dir string, files []string) string {
+	const namesMax = 10
+
+	var names []string
+	for _, file := range files[:min(len(files), namesMax)] {
+		names = append(names, strconv.Quote(file))
+	}
+	if more := len(files) - namesMax; more > 0 {
+		names = append(names, fmt.Sprintf("and %d more", more))
+	}
+	return fmt.Sprintf("--out replaced files in %q: %s", dir, strings.Join(names, ", "))
 }

@@ -39,7 +39,15 @@ drive's root.`,
 	}
 	wait := c.Flags().Bool("wait", false,
 		"print outputs and results in FILE's order instead of IDs; exits and cancels like dfsctl run")
-	c.RunE = func(c *cobra.Command, args []string) error {
+	maxFailuresText := c.Flags().String("max-failures", "", maxFailuresUsage)
+	c.RunE = func(c *cobra.Command, args []string) (err error) {
+		var maxFailures uint64
+		if c.Flags().Changed("max-failures") {
+			if maxFailures, err = parseMaxFailures(*maxFailuresText); err != nil {
+				return err
+			}
+		}
+
 		text, err := readBatchFile(c, args[0])
 		if err != nil {
 			return err
@@ -50,6 +58,10 @@ drive's root.`,
 		drafts, err := builder.readBatch(text)
 		if err != nil {
 			return err
+		}
+
+		for _, d := range drafts {
+			d.req.MaxFailures = maxFailures
 		}
 
 		if *wait {

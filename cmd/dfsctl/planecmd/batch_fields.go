@@ -52,6 +52,8 @@ var batchFields = map[string]taskFieldParser{
 
 	"after-batch": {requestField: "after_batch", parse: parseCommaList, expectedForm: `the id of a task, such as "12"`},
 	"after_batch": {expectedForm: `ids of tasks in an array, such as ["12"]`},
+	"after-any":   {requestField: "after_any", parse: parseCommaList, expectedForm: `the id of a task, such as "12"`},
+	"after_any":   {expectedForm: `ids of tasks in an array, such as ["12"]`},
 
 	"priority": {parse: parseRawJSON, expectedForm: wantWhole},
 	"retries":  {parse: parseRawJSON, expectedForm: wantWhole + " from 0 on"},

@@ -11,6 +11,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/net/bytetext"
 	"dfs/sched/control"
+	"dfs/sched/plane"
 )
 
 // States of a batchTaskOutcome besides those of ended tasks.
@@ -29,6 +30,9 @@ type batchTaskOutcome struct {
 	Restarted bool `json:"restarted,omitempty"` // it has had more than one attempt
 
 	Notes []string `json:"notes,omitempty"` // as in control.TaskInfo
+
+	Signal   string `json:"signal,omitempty"`         // likewise
+	Replaced uint64 `json:"replaced_files,omitempty"` // likewise
 
 	// With several lists, or with --max-args: all inputs. Input joins those of the lists, or is the first of a group.
 	Inputs        bytetext.BinarySafeStrings `json:"inputs,omitempty"`
@@ -50,6 +54,12 @@ type batchSummary struct {
 	counts       map[string]int    // of results, by state
 	firstFailure *control.TaskInfo // the first failed task
 	needed       neededLimits
+
+	failures         []batchFailure
+	failuresByEnding map[string]int
+	replaced         uint64 // files in --out
+	maxFailures      uint64 // as in control.TaskInfo
+	wasStopped       bool   // --max-failures has cancelled a task
 }
 
 // newBatchSummary returns the summary of tasks that are not submitted yet. People know them by these inputs.
@@ -57,6 +67,8 @@ func newBatchSummary(inputs []string) *batchSummary {
 	s := &batchSummary{
 		results: make([]batchTaskOutcome, len(inputs)),
 		counts:  map[string]int{stateNotSubmitted: len(inputs)},
+
+		failuresByEnding: map[string]int{},
 	}
 	for i, input := range inputs {
 		s.results[i] = batchTaskOutcome{Input: bytetext.Text(input), State: stateNotSubmitted}
@@ -70,20 +82,43 @@ func (s *batchSummary) setState(r *batchTaskOutcome, state string) {
 	r.State = state
 }
 
-// record stores the end of a task in r, and names the task if it has failed.
+// record stores the end of a task in r, and names the task if it is one of the first to fail in its way.
 func (s *batchSummary) record(c *cobra.Command, r *batchTaskOutcome, t control.TaskInfo) {
 	r.ExitCode = new(exitCode(t))
 	r.Restarted = hasRestarted(t)
 	r.Notes = t.Notes
+	r.Signal = t.Signal
+	r.Replaced = t.Replaced
 	s.setState(r, t.State)
 	s.needed.add(t)
-
-	if t.State == "failed" {
-		fmt.Fprintf(c.ErrOrStderr(), "failed: %s (task %s, exit code %d)\n", r.formatInputs(), t.ID, *r.ExitCode)
-		if s.firstFailure == nil {
-			s.firstFailure = &t
-		}
+	s.replaced += t.Replaced
+	s.maxFailures = t.MaxFailures
+	s.wasStopped = s.wasStopped || t.Error == plane.StoppedText
+	if t.State != "failed" {
+		return
 	}
+
+	s.failures = append(s.failures, batchFailure{outcome: r, task: t})
+	if s.firstFailure == nil {
+		s.firstFailure = &t
+	}
+
+	ending := describeFailure(t)
+	s.failuresByEnding[ending]++
+	if s.failuresByEnding[ending] <= namedFailuresMax {
+		fmt.Fprintf(c.ErrOrStderr(), "failed: %s (task %s, %s)\n", r.formatInputs(), t.ID, ending)
+	}
+}
+
+// reachedMaxFailures reports whether the recorded failures stop the batch.
+func (s *batchSummary) reachedMaxFailures() bool {
+	return s.maxFailures > 0 && uint64(len(s.failures)) >= s.maxFailures
+}
+
+// failureGroups reads the output of the failed tasks, and groups them.
+func (s *batchSummary) failureGroups(c *cobra.Command) []*failureGroup {
+	readLastLines(c, s.failures)
+	return groupFailures(s.failures)
 }
 
 func (s *batchSummary) formatCounts(states ...string) string {
@@ -96,10 +131,19 @@ func (s *batchSummary) formatCounts(states ...string) string {
 	return text
 }
 
-// print prints the counts to w, unless a JSON document has them, and then the notes of the tasks.
-func (s *batchSummary) print(c *cobra.Command, w io.Writer) (err error) {
+// print prints the failures, then the counts to w unless a JSON document has them, and then the notes of the tasks.
+func (s *batchSummary) print(c *cobra.Command, w io.Writer, groups []*failureGroup) (err error) {
+	printFailureGroups(c.ErrOrStderr(), groups)
 	if !cli.WantsJSON(c) {
 		_, err = fmt.Fprintln(w, s.formatCounts("failed", "cancelled", stateUnknown, stateNotSubmitted))
+	}
+
+	if s.wasStopped || (s.reachedMaxFailures() && s.counts[stateNotSubmitted] > 0) {
+		printNote(c, fmt.Sprintf("the batch has stopped because of --max-failures %d", s.maxFailures))
+	}
+	if s.replaced > 0 {
+		printNote(c, fmt.Sprintf("the tasks have replaced %s in --out; a placeholder such as %%j gives each task its "+
+			"own directory", cli.Count(int(s.replaced), "file")))
 	}
 	for _, note := range batchNotes(s.results) {
 		printNote(c, note)
@@ -151,7 +195,7 @@ func (x *SubcommandFactory) summarizeShown(
 			summary.record(c, r, ended[i])
 		}
 	}
-	_ = summary.print(c, c.ErrOrStderr()) // the error could not be printed either
+	_ = summary.print(c, c.ErrOrStderr(), summary.failureGroups(c)) // the error could not be printed either
 
 	source := sources[0]
 	if summary.firstFailure != nil {

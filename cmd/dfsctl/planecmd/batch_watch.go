@@ -126,7 +126,8 @@ func (b *batchWatcher) reportEnded(t control.TaskInfo) (err error) {
 		}
 	}
 
-	if t.Error != "" && t.State != "cancelled" {
+	isInSummary := t.State == "failed" && b.output == nil
+	if t.Error != "" && t.State != "cancelled" && !isInSummary {
 		fmt.Fprintln(b.cmd.ErrOrStderr(), cli.PrintableText(strings.TrimSuffix(t.Error, "\n")))
 	}
 	b.record(b.cmd, b.markEnded(t.ID), t)
@@ -137,11 +138,12 @@ func (b *batchWatcher) reportEnded(t control.TaskInfo) (err error) {
 // which nothing is known.
 func (b *batchWatcher) summarize(w io.Writer, missing int) error {
 	b.clearProgress()
+	groups := b.failureGroups(b.cmd)
 	if cli.WantsJSON(b.cmd) {
-		doc := map[string]any{"schema": control.Schema, "tasks": b.results, "missing": missing}
+		doc := map[string]any{"schema": control.Schema, "tasks": b.results, "missing": missing, "failures": groups}
 		if err := cli.PrintResult(b.cmd, doc, nil); err != nil {
 			return err
 		}
 	}
-	return b.print(b.cmd, w)
+	return b.print(b.cmd, w, groups)
 }

@@ -193,13 +193,20 @@ func (runner *taskPerInputRunner) expand(words []string, i int) []string {
 func (runner *taskPerInputRunner) pathsOf(i int) localPaths {
 	paths := localPathsOf(runner.expand(runner.paths.list(), i))
 	if runner.req.LogMode.Patterns {
-		var quoted []string
-		for _, input := range runner.inputs[i] {
-			quoted = append(quoted, string(slurm.Quote(input)))
-		}
-		paths.logFile = runner.syntax.expand([]string{runner.paths.logFile}, quoted, runner.inputNumbers[i])[0]
+		paths.logFile = runner.expandPattern(runner.paths.logFile, i)
+	}
+	if runner.req.OutPatterns {
+		paths.outDir = runner.expandPattern(runner.paths.outDir, i)
 	}
 	return paths
+}
+
+func (runner *taskPerInputRunner) expandPattern(pattern string, i int) string {
+	var quoted []string
+	for _, input := range runner.inputs[i] {
+		quoted = append(quoted, string(slurm.Quote(input)))
+	}
+	return runner.syntax.expand([]string{pattern}, quoted, runner.inputNumbers[i])[0]
 }
 
 // checkTasks refuses all tasks if the inputs would harm one of them.
@@ -305,9 +312,10 @@ func (runner *taskPerInputRunner) submitAll(
 		// Without --jobs, the window is refilled only when it is half empty, so that tasks go in few large batches.
 		shouldSubmit := (freeSlots > 0 && jobs > 0) || freeSlots > window/2
 		if shouldSubmit && next < len(runner.inputs) && submitErr == nil && !runner.batchClosed &&
-			watcher.counts["cancelled"] == 0 {
+			watcher.counts["cancelled"] == 0 && !watcher.reachedMaxFailures() {
 			if watcher.counts["done"]+watcher.counts["failed"] > 0 {
 				runner.req.AfterBatch = nil // it has succeeded, and may leave the history before the last input
+				runner.req.AfterAny = nil
 			}
 
 			from := next

@@ -22,7 +22,8 @@ import (
 // checkOptions refuses a task that would ignore an option, or read it otherwise than it was meant.
 func (b *requestBuilder) checkOptions(d *taskDraft) error {
 	for _, check := range []func(*taskDraft) error{
-		b.checkFlagOrder, b.checkArgs, b.checkFunction, b.checkMemory, b.checkLogPattern, checkOutPattern,
+		b.checkFlagOrder, b.checkArgs, b.checkFunction, b.checkMemory, b.checkLogPattern, b.checkOutPattern,
+		checkMaxFailures,
 	} {
 		if err := check(d); err != nil {
 			return runError(err)
@@ -229,40 +230,76 @@ func lacksUnit(size string) bool {
 // slurmFilePattern matches the job's number, index, name, node or user in the file name of sbatch --output.
 var slurmFilePattern = regexp.MustCompile(`%\d*[AajJxNu]`)
 
-// checkLogPattern makes the symbols of sbatch work in --log. It refuses a part that has no value for this task, because
-// tasks would share a file by mistake.
-func (b *requestBuilder) checkLogPattern(d *taskDraft) error {
-	dir, rest := cutWorkDir(cmp.Or(d.paths.logFile, d.req.Log))
-	pattern := slurm.Pattern(rest)
+// outSymbol is like slurmFilePattern, but does not match the "%20a" of an address. A directory may well have that name.
+var outSymbol = regexp.MustCompile(`%0?\d?[AajJxNu]`)
 
-	if part, corrected := logPartWithoutValue(d, pattern); part != "" {
-		return cli.Hint(refusal("in --log, %s has no value for this task", part), "%s",
-			b.withOption(d, "log", dir+corrected))
-	}
-	if !slurmFilePattern.MatchString(string(pattern)) {
-		return nil
-	}
-	if err := pattern.Check(); err != nil {
-		return cli.Hint(refusal("--log: %v", err), "leave it out, or write a percent sign as %%%%")
+// checkLogPattern makes the symbols of sbatch work in --log.
+func (b *requestBuilder) checkLogPattern(d *taskDraft) error {
+	pattern, err := b.readPattern(d, "log", cmp.Or(d.paths.logFile, d.req.Log), slurmFilePattern)
+	if pattern == "" {
+		return err
 	}
 
 	d.req.LogMode.Patterns = true
 	if d.paths.logFile != "" {
-		d.paths.logFile = string(slurm.Quote(dir) + pattern)
+		d.paths.logFile = string(pattern)
 	}
 	return nil
 }
 
-// logPartWithoutValue returns the first such part of a log's name, or "". In corrected, a part that tells the tasks
-// apart stands for each of them.
-func logPartWithoutValue(d *taskDraft, name slurm.Pattern) (part, corrected string) {
+// checkOutPattern makes the placeholders of --log work in --out.
+func (b *requestBuilder) checkOutPattern(d *taskDraft) error {
+	name := cmp.Or(d.paths.outDir, d.req.Out)
+	pattern, err := b.readPattern(d, "out", name, outSymbol)
+	if err != nil {
+		return err
+	}
+	if pattern == "" && d.req.Array != nil && oneList.has(anyPlaceholder, name) {
+		pattern = slurm.Quote(name)
+	}
+	if pattern == "" {
+		return nil
+	}
+
+	d.req.OutPatterns = true
+	if d.paths.outDir != "" {
+		d.paths.outDir = string(pattern)
+	} else {
+		d.req.Out = string(pattern)
+	}
+	return nil
+}
+
+// readPattern returns the path of a flag as a pattern, or "" if it has none of the symbols. It refuses a part that has
+// no value for this task, because tasks would share a file by mistake.
+func (b *requestBuilder) readPattern(d *taskDraft, flag, name string, symbols *regexp.Regexp) (slurm.Pattern, error) {
+	dir, rest := cutWorkDir(name)
+	pattern := slurm.Pattern(rest)
+	hasSymbols := symbols.MatchString(rest)
+
+	if part, corrected := partWithoutValue(d, pattern, hasSymbols); part != "" {
+		return "", cli.Hint(refusal("in --%s, %s has no value for this task", flag, part), "%s",
+			b.withOption(d, flag, dir+corrected))
+	}
+	if !hasSymbols {
+		return "", nil
+	}
+	if err := pattern.Check(); err != nil {
+		return "", cli.Hint(refusal("--%s: %v", flag, err), "leave it out, or write a percent sign as %%%%")
+	}
+	return slurm.Quote(dir) + pattern, nil
+}
+
+// partWithoutValue returns the first such part of a name, or "". In corrected, a part that tells the tasks apart
+// stands for each of them.
+func partWithoutValue(d *taskDraft, name slurm.Pattern, hasSymbols bool) (part, corrected string) {
 	isArray := d.req.Array != nil
 	replacement := "%j"
 	if d.isTemplate || isArray {
 		replacement = "{#}"
 	}
 
-	if !isArray && name.Has(slurm.Index) {
+	if !isArray && hasSymbols && name.Has(slurm.Index) {
 		part = "%a"
 		name = slurm.Pattern(indexSymbol.ReplaceAllLiteralString(string(name), replacement))
 	}
@@ -279,26 +316,12 @@ func logPartWithoutValue(d *taskDraft, name slurm.Pattern) (part, corrected stri
 
 var indexSymbol = regexp.MustCompile(`%\d*a`)
 
-// taskSymbol matches the symbols of --log that tell tasks apart, but not the "%20a" of an address.
-var taskSymbol = regexp.MustCompile(`%0?\d?[aj]`)
-
-// checkOutPattern refuses a pattern in --out that would stay text. All tasks would get that one directory, and
-// overwrite each other's files.
-func checkOutPattern(d *taskDraft) error {
-	name := cmp.Or(d.paths.outDir, d.req.Out)
-	dir, rest := cutWorkDir(name)
-	symbol := taskSymbol.FindString(rest)
-
-	switch {
-	case d.isTemplate && symbol != "":
-		return cli.Hint(refusal("--each does not replace %s in --out", symbol), "write --out %s",
-			cli.ShellQuote(dir+taskSymbol.ReplaceAllLiteralString(rest, "{#}")))
-	case d.req.Array != nil && (symbol != "" || oneList.has(anyPlaceholder, rest)):
-		return cli.Hint(refusal("--array replaces no placeholder in --out"),
-			"give the numbers to --each, as in: dfsctl run --each --out %s PROGRAM ::: $(seq %d %d)",
-			cli.ShellQuote(dir+taskSymbol.ReplaceAllLiteralString(rest, "{}")), d.req.Array.First, d.req.Array.Last)
+// checkMaxFailures refuses --max-failures for a single task, where --retries may be meant.
+func checkMaxFailures(d *taskDraft) error {
+	if d.req.MaxFailures == 0 || d.isTemplate || d.req.Array != nil {
+		return nil
 	}
-	return nil
+	return cli.Hint(refusal("--max-failures needs --each or --array"), "--retries N repeats a task that fails")
 }
 
 // cutWorkDir divides a path after the name of the current directory, as from $PWD, which is never a pattern.

@@ -45,6 +45,7 @@ func (f *taskFlags) register(c *cobra.Command) {
 		"expected run time for sjf scheduling, such as 10s (default: the "+
 			"previous run time)", parseInto(&req.Estimate, parseOptionalDuration))
 	flags.Uint64Var(&req.Retries, "retries", 0, "number of retries after a failure, with backoff")
+	f.addTextFlag(flags, "max-failures", "", maxFailuresUsage, parseInto(&req.MaxFailures, parseMaxFailures))
 	f.addTextFlag(flags, "timeout", "", "run time limit; exit code 124 if exceeded (default: none)",
 		parseInto(&req.Timeout, parseOptionalDuration))
 	f.addTextFlag(flags, "grace", "", "delay before SIGKILL, after SIGTERM or the program's exit (default: 10s)",
@@ -95,7 +96,8 @@ func (f *taskFlags) register(c *cobra.Command) {
 		"append all output to this file on the drive; %j is the task's ID, %x its name; with --array, {} or %a "+
 			"is the number, %A the first ID")
 	flags.StringVar(&f.paths.outDir, "out", "",
-		"directory on the drive to which $DFS_OUT is moved on success, replacing files of the same name")
+		"directory on the drive to which $DFS_OUT is moved on success, replacing files of the same name; takes the "+
+			"placeholders of --log")
 	flags.StringArrayVar(&f.paths.inputs, "input", nil,
 		"path on the drive that the task reads; peers that store it are preferred")
 
@@ -124,22 +126,27 @@ func (f *taskFlags) register(c *cobra.Command) {
 	flags.StringArrayVar(&req.Env, "env", nil, "set NAME=VALUE in the environment; NAME alone passes your value")
 }
 
-// addDependencyFlags adds --after and --after-batch. pflag's own lists would drop all ids after the first line.
+// addDependencyFlags adds --after, --after-batch and --after-any. pflag's own lists would drop all ids after the first
+// line.
 func (f *taskFlags) addDependencyFlags(flags *pflag.FlagSet) {
 	after := flags.StringArray("after", nil, "IDs of tasks that must succeed first")
 	afterBatch := flags.StringArray("after-batch", nil,
 		"ID of a task whose whole batch must succeed first")
+	afterAny := flags.StringArray("after-any", nil, "ID of a task whose whole batch must end first, with any result")
 
 	f.parsers = append(f.parsers, func() (err error) {
 		f.req.After, err = splitTaskIDs("--after", *after)
 		if err == nil {
 			f.req.AfterBatch, err = splitTaskIDs("--after-batch", *afterBatch)
 		}
+		if err == nil {
+			f.req.AfterAny, err = splitTaskIDs("--after-any", *afterAny)
+		}
 		return err
 	})
 }
 
-// takeLooseTaskIDs moves the ids that stand before the program into --after or --after-batch, and returns the other
+// takeLooseTaskIDs moves the ids that stand before the program into the only --after* flag, and returns the other
 // arguments. A shell leaves them there for --after-batch $IDS without quotes. A number that names a file is a program.
 func takeLooseTaskIDs(c *cobra.Command) ([]string, error) {
 	flags := c.Flags()
@@ -150,18 +157,18 @@ func takeLooseTaskIDs(c *cobra.Command) ([]string, error) {
 		return numberErr != nil || (statErr == nil && !info.IsDir())
 	})
 
-	name := "after"
-	if flags.Changed("after-batch") {
-		name = "after-batch"
-	}
-	if count == 0 || !flags.Changed(name) {
+	names := slices.DeleteFunc([]string{"after", "after-batch", "after-any"},
+		func(name string) bool { return !flags.Changed(name) })
+	if count == 0 || len(names) == 0 {
 		return flags.Args(), nil
 	}
+
+	name := names[len(names)-1]
 	if count < 0 || slices.Equal(words[count:], []string{"--"}) {
 		return nil, refusal("want a PROGRAM, or -- and a COMMAND, after the ids of --%s", name)
 	}
-	if flags.Changed("after") && flags.Changed("after-batch") {
-		return nil, cli.Hint(refusal("%s may belong to --after or to --after-batch", words[0]),
+	if len(names) > 1 {
+		return nil, cli.Hint(refusal("%s may belong to --%s or to --%s", words[0], names[0], name),
 			`put the ids of each flag in quotes, as in --after-batch "$IDS"`)
 	}
 
@@ -259,6 +266,17 @@ func hintAsCommand(c *cobra.Command, err error, args []string) error {
 		args = []string{"sh", "-c", line}
 	}
 	return cli.Hint(err, "%s", cli.CorrectedCommand(c, c.CommandPath(), append([]string{"--"}, args...)...))
+}
+
+const maxFailuresUsage = "cancel the batch's waiting tasks once this many have failed (default: no limit)"
+
+// parseMaxFailures reads the flag --max-failures.
+func parseMaxFailures(text string) (uint64, error) {
+	n, err := strconv.ParseUint(human.StripSeparators(strings.TrimSpace(text)), 10, 31)
+	if err != nil || n == 0 {
+		return 0, fault.New("max-failures", fault.Invalid, "%q: write a number of tasks, from 1 on", text)
+	}
+	return n, nil
 }
 
 // parseCPUs reads the flag --cpus.

@@ -7,9 +7,9 @@ var runFlagGroups = []cli.FlagGroup{
 	{Title: "Program", Names: "name env runtime function args network no-sandbox sandbox confidential"},
 	{Title: "Input and output", Names: "detach stdin terminal input out log"},
 	{Title: "Limits", Names: "cpus gpus memory timeout cpu output grace claim"},
-	{Title: "Scheduling", Names: "peer priority estimate after after-batch"},
+	{Title: "Scheduling", Names: "peer priority estimate after after-batch after-any"},
 	{Title: "Retries and caching", Names: "retries at-most-once key cached"},
-	{Title: "Batches", Names: "each array jobs max-args numbers dry-run"},
+	{Title: "Batches", Names: "each array max-failures jobs max-args numbers dry-run"},
 }
 
 var runTopics = []cli.Topic{{
@@ -85,6 +85,10 @@ not inputs, and a name such as .profile has no extension.
 commands. It cannot be combined with placeholders. If a task fails, all its inputs count as failed.
 
 --each and --array finish with a summary, and print a command that repeats the failed tasks under the same numbers.
+The summary groups equal failures, and shows the last lines of one task for each group.
+
+--max-failures N cancels the waiting tasks of the batch once N tasks have failed and have no retries left. Running
+tasks finish. This also works with --detach, and "dfsctl task retry --batch" resumes the batch.
 
 To run a file with one shell command per line:
   dfsctl run --each -- bash -c 'eval "$1"' bash :::: commands.txt`,
@@ -96,5 +100,7 @@ task info" when the task ends. With --array, a single document lists those of al
 
 With --each, an entry of that list has the fields input, id, state and exit_code, any notes from dfs, and restarted
 after a second attempt. The field inputs holds one input from each of several lists, or the task's inputs with -n.
+signal names the signal that killed the task, and replaced_files counts the files that it replaced in --out. The list
+"failures" has the groups of equal failures, each with ending, ids and last_lines.
 With --dry-run, an entry has the fields input, number, command, out and log.`,
 }}

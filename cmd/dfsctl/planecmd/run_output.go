@@ -16,6 +16,7 @@ import (
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
 	"dfs/sched/control"
+	"dfs/sched/plane"
 	"dfs/sched/worker"
 )
 
@@ -239,8 +240,7 @@ func (v *outputViewer) streamFrom(c *cobra.Command, req control.OutputAsk) (_ co
 			return control.TaskInfo{}, err
 		}
 		for _, p := range doc.Pieces {
-			lastOutput = append(lastOutput, p.Data[max(0, len(p.Data)-lastOutputMax):]...)
-			lastOutput = lastOutput[max(0, len(lastOutput)-lastOutputMax):]
+			lastOutput = appendToTail(lastOutput, p.Data)
 		}
 
 		isComplete := doc.Task != nil && doc.Task.State != "cancelled" && doc.Missing == ""
@@ -321,9 +321,11 @@ func explainWait(c *cobra.Command, client *control.Client, id string) {
 // printTaskEnd prints the error message of an ended task, if there is one. If printResult is true and the task has
 // succeeded, printTaskEnd also prints the return value of the task's function (--function).
 func printTaskEnd(c *cobra.Command, t control.TaskInfo, printResult bool) error {
-	if t.Error != "" { // a successful task can have a message too, for example that a child process was killed
+	// A successful task can have a message too, for example that a child process was killed.
+	if t.Error != "" && t.Error != plane.StoppedText { // the summary tells of a stop
 		fmt.Fprintln(c.ErrOrStderr(), strings.TrimSuffix(t.Error, "\n"))
 	}
+	printWarning(c, signalText(t))
 	if t.State == "done" && printResult {
 		_, err := fmt.Fprintf(c.OutOrStdout(), "%s\n", t.Result)
 		return fault.WrapKind("output", fault.Other, err)

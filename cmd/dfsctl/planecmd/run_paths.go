@@ -77,9 +77,24 @@ func (b *requestBuilder) setPaths(d *taskDraft) (err error) {
 		return err
 	}
 	if paths.outDir != "" {
-		req.Out, err = b.pathOnDrive(b.cmd, req, paths.outDir)
+		req.Out, err = b.outDirOnDrive(req, paths.outDir)
 	}
 	return err
+}
+
+// outDirOnDrive is like pathOnDrive, for the directory or pattern of --out.
+func (b *requestBuilder) outDirOnDrive(req *control.TaskAsk, name string) (string, error) {
+	if !req.OutPatterns {
+		return b.pathOnDrive(b.cmd, req, name)
+	}
+
+	pattern := slurm.Pattern(strings.TrimRight(name, "/"))
+	if !pattern.Has() {
+		dir, err := b.pathOnDrive(b.cmd, req, pattern.Text())
+		return string(slurm.Quote(dir)), err
+	}
+	pattern, err := b.patternOnDrive(req, pattern)
+	return string(pattern), err
 }
 
 // setLogOrPattern sets the file of --log, unless name is empty.

@@ -113,6 +113,7 @@ func (b *requestBuilder) obeySlurmScript(d *taskDraft) (err error) {
 	req.Peer = cmp.Or(req.Peer, s.Node)
 	req.Once = req.Once || s.NoRequeue
 	req.AfterBatch = append(req.AfterBatch, s.AfterOK...) // the id of an array stands for all its tasks
+	req.AfterAny = append(req.AfterAny, s.AfterAny...)
 
 	d.jobScript = s
 	b.warnOfSlurmScript(s)
@@ -152,7 +153,7 @@ func (b *requestBuilder) overruledOptions(d *taskDraft) (names []string) {
 	overrule(req.Timeout > 0 || hasFlag("timeout"), "time")
 	overrule(req.Label != "", "job-name")
 	overrule(req.Dir != "" || d.paths.workDir != "", "chdir")
-	overrule(len(req.After)+len(req.AfterBatch) > 0, "dependency")
+	overrule(len(req.After)+len(req.AfterBatch)+len(req.AfterAny) > 0, "dependency")
 	overrule(req.Peer != "", "nodelist")
 	overrule(hasFlag("at-most-once"), "no-requeue")
 	overrule(req.Log != "" || d.paths.logFile != "", "output", "error")

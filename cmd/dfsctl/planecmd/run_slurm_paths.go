@@ -133,13 +133,17 @@ func (b *requestBuilder) outputFileOnDrive(d *taskDraft, name slurm.Pattern) (sl
 // symbol are resolved on this machine, and their percent signs stay text.
 func (b *requestBuilder) logOnDrive(req *control.TaskAsk, name slurm.Pattern) (slurm.Pattern, error) {
 	name = name.WithText(slurm.User, currentUserName())
-	parts := strings.Split(filepath.ToSlash(string(name)), "/")
-	first := slices.IndexFunc(parts, func(part string) bool { return slurm.Pattern(part).Has() })
-	if first < 0 {
+	if !name.Has() {
 		err := b.setLog(b.cmd, req, name.Text())
 		return slurm.Quote(req.Log), err
 	}
+	return b.patternOnDrive(req, name)
+}
 
+// patternOnDrive is like pathOnDrive, for a name that has symbols.
+func (b *requestBuilder) patternOnDrive(req *control.TaskAsk, name slurm.Pattern) (slurm.Pattern, error) {
+	parts := strings.Split(filepath.ToSlash(string(name)), "/")
+	first := slices.IndexFunc(parts, func(part string) bool { return slurm.Pattern(part).Has() })
 	if slices.Contains(parts[first:], "..") || parts[len(parts)-1] == "" {
 		return "", refusal("%s has .. behind a symbol, or ends with a slash", cli.Printable(string(name)))
 	}

@@ -21,7 +21,7 @@ func taskRetryCmd() *cobra.Command {
 		Short: "rerun a failed or cancelled task",
 		Long: `Requeue a failed or cancelled task under the same ID.
 
-The task waits for its --after and --after-batch dependencies again. The command refuses if one of them has failed, was
+The task waits for its dependencies again. The command refuses if one from --after or --after-batch has failed, was
 cancelled or has left the history, so retry earlier tasks first.
 
 The command also revives and lists the same owner's tasks that were cancelled because they depend on this one,
@@ -31,12 +31,14 @@ Without flags, retrying a pending or revived task changes nothing and exits with
 A retry runs the script as it was submitted, so after editing it, use "dfsctl run" instead.
 
 --memory, --timeout and --cpus replace the task's limits, or with --batch those of each retried task. Such a retry
-counts against quotas like a new task.`,
+counts against quotas like a new task.
+
+A retry resets the batch's count for --max-failures, so with --batch it resumes a batch that has stopped.`,
 		Example: `  dfsctl task retry --batch --memory 4G 17`,
 		Args:    cobra.ExactArgs(1),
 	}
 
-	c.Flags().Bool("now", false, "run it anyway, and drop its --after and --after-batch")
+	c.Flags().Bool("now", false, "run it anyway, and drop its dependencies")
 	human.Size.Flag(c.Flags(), "memory", "", "memory to reserve and limit, such as 2G (default: unchanged)")
 	human.Timeout.Flag(c.Flags(), "timeout", "", "run time limit; 0: none (default: unchanged)")
 	c.Flags().String("cpus", "", "CPUs on one machine (default: unchanged)")
@@ -160,6 +162,7 @@ func retryBatch(c *cobra.Command, batch control.Siblings) error {
 		case err == nil:
 			doc.Unfit = cmp.Or(doc.Unfit, retried.Unfit)
 			doc.IDs = append(doc.IDs, t.ID)
+			req.KeepsFailures = true // the first retry has reset the count, and new failures must add up
 		case fault.KindOf(err) == fault.Refused:
 			printNote(c, "task "+t.ID+": "+cli.PrintableText(fault.Text(err)))
 			refused++

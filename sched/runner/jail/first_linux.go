@@ -34,6 +34,7 @@ type exitReport struct {
 	step     uint32 // that has failed
 	errno    int32  // 0: the program has run
 	code     int32
+	signal   int32     // that has killed the program; 0: it has exited
 	fileHead [256]byte // the first bytes of a file that could not be executed; the kernel reads no more of it
 
 	scratchFull bool // see ExitInfo

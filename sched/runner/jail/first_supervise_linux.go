@@ -69,8 +69,9 @@ func supervise() bool {
 				abandonCalls()
 			} else if pid == *cellValue(pid1.programPID) && !programEnded {
 				pid1.report.code = int32(pid1.waitStatus >> 8 & 0xff)
-				if pid1.waitStatus&0x7f != 0 {
-					pid1.report.code = 128 + int32(pid1.waitStatus&0x7f)
+				pid1.report.signal = int32(pid1.waitStatus & 0x7f)
+				if pid1.report.signal != 0 {
+					pid1.report.code = 128 + pid1.report.signal
 				}
 				programEnded = true
 			}

@@ -193,11 +193,20 @@ func (s *syscallScript) execute(spec *Spec, env []string) {
 	s.fail(unix.ENOENT)
 }
 
+// signalName returns a name such as SIGSEGV, or "" for 0.
+func signalName(signal unix.Signal) string {
+	if name := unix.SignalName(signal); name != "" || signal == 0 {
+		return name
+	}
+	return fmt.Sprintf("signal %d", int(signal))
+}
+
 // toExitInfo explains a report of process 1. stepErrors are those of its script.
 func (r *exitReport) toExitInfo(stepErrors []func(unix.Errno) error) ExitInfo {
 	if r.errno == 0 {
 		return ExitInfo{
 			Code:          int(r.code),
+			Signal:        signalName(unix.Signal(r.signal)),
 			HadScratch:    true,
 			ScratchFull:   r.scratchFull,
 			GroupRemained: r.remaining == groupRemains,

@@ -168,6 +168,7 @@ func (s *Spec) ScratchLimits(rlimitOnly bool) (size, inodes int64) {
 type ExitInfo struct {
 	Refused     string // why no program has run in it
 	Code        int    // of the program, or 128 + its signal; -1: the sandbox was killed; with Refused as in a shell
+	Signal      string // that has killed the program, such as SIGSEGV; "": none, or the whole sandbox was killed
 	OutOfMemory bool   // the kernel killed a process for lack of memory
 	Evicted     bool   // and the sandbox was below its own limit
 	Peak        int64  // bytes of memory
