@@ -250,7 +250,7 @@ const (
 	//   - An attempt names its GPUs: plane.Take.Cards.
 	//   - A batch stops after a number of failures: plane.Spec.MaxFailures and Sweep, and plane.ResetFailures.
 	//   - A task can follow the end of others, and name its output by its id: plane.Spec.AfterAny and OutPattern.
-	//   - The end of an attempt names its signal, and counts the files it has replaced: plane.Ending.Signal and Replaced.
+	//   - An ending names its signal, and counts the replaced files: plane.Ending.Signal and Replaced.
 	Level28 uint32 = 28
 
 	Floor  = Cooperation // the level of the last release, and the lowest at which this program serves

@@ -56,7 +56,7 @@ func TestOnlyTheOwnersTasksAreTrusted(t *testing.T) {
 	for id, isTrusted := range map[uint64]bool{ownTask.ID: true, foreignTask.ID: false} {
 		mustPropose(t, stranger, &plane.Cancel{ID: id})
 		limits := RetryLimits{Timeout: time.Hour, Memory: 1 << 30, CPUs: 2}
-		must[Retried](t)(s.submitter.retry(ownerCtx, TaskRetry{TaskName{ID: taskID(id)}, limits}))
+		must[Retried](t)(s.submitter.retry(ownerCtx, TaskRetry{TaskName: TaskName{ID: taskID(id)}, Limits: limits}))
 		checkTrusted("the owner's retry with new limits", id, isTrusted)
 	}
 

@@ -374,8 +374,9 @@ func (w *Worker) reportFinish(ctx context.Context, op *plane.Finish) {
 		// The task's record is full. The output and the log have the notes.
 		kind := fault.KindOf(err)
 		isRefused := kind == fault.TooBig || kind == fault.Invalid
-		if isRefused && op.Stdin != plane.StdinUnknown {
+		if isRefused && (op.Stdin != plane.StdinUnknown || op.Signal != "" || op.Replaced > 0) {
 			op.Stdin = plane.StdinUnknown
+			plane.DropEndingDetails(op)
 			continue
 		}
 		if isRefused && len(op.Notes) > 0 {

@@ -2,6 +2,7 @@ package planecmd
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -61,7 +62,7 @@ drive's root.`,
 		}
 
 		for _, d := range drafts {
-			d.req.MaxFailures = maxFailures
+			d.req.MaxFailures = cmp.Or(d.req.MaxFailures, maxFailures)
 		}
 
 		if *wait {

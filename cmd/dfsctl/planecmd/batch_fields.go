@@ -55,6 +55,9 @@ var batchFields = map[string]taskFieldParser{
 	"after-any":   {requestField: "after_any", parse: parseCommaList, expectedForm: `the id of a task, such as "12"`},
 	"after_any":   {expectedForm: `ids of tasks in an array, such as ["12"]`},
 
+	"max-failures": {requestField: "max_failures", parse: returningAny(parseMaxFailures), expectedForm: wantWhole},
+	"max_failures": {expectedForm: wantWhole},
+
 	"priority": {parse: parseRawJSON, expectedForm: wantWhole},
 	"retries":  {parse: parseRawJSON, expectedForm: wantWhole + " from 0 on"},
 	"columns":  {expectedForm: wantWhole}, "rows": {expectedForm: wantWhole}, "parent": {expectedForm: wantWhole},

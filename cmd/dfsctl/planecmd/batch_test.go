@@ -84,7 +84,8 @@ func TestBatchFieldsMatchRunFlags(t *testing.T) {
 	})
 
 	isFromSbatchLines := map[string]bool{"error_log": true, "log_mode": true, "slurm": true, "must_fit": true}
-	isFromSbatchLines["may_wait"] = true // or from --wait
+	isFromSbatchLines["may_wait"] = true     // or from --wait
+	isFromSbatchLines["out_patterns"] = true // or from the symbols in "out"
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[control.TaskAsk]()) {
 		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); !acceptsField(name, json.RawMessage("null")) {
 			t.Errorf("%s does not fit", name)

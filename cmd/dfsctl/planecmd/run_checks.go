@@ -318,7 +318,7 @@ var indexSymbol = regexp.MustCompile(`%\d*a`)
 
 // checkMaxFailures refuses --max-failures for a single task, where --retries may be meant.
 func checkMaxFailures(d *taskDraft) error {
-	if d.req.MaxFailures == 0 || d.isTemplate || d.req.Array != nil {
+	if d.req.MaxFailures == 0 || d.isTemplate || d.req.Array != nil || d.line > 0 {
 		return nil
 	}
 	return cli.Hint(refusal("--max-failures needs --each or --array"), "--retries N repeats a task that fails")

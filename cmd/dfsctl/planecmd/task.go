@@ -89,6 +89,9 @@ func (x *SubcommandFactory) taskInfoCmd() *cobra.Command {
 		if t.Log != "" {
 			fmt.Fprintf(w, "log\t%s\n", x.displayPath(c, t.Log))
 		}
+		if t.Out != "" {
+			fmt.Fprintf(w, "out\t%s\n", x.displayPath(c, t.Out))
+		}
 		if t.ErrorLog != "" {
 			fmt.Fprintf(w, "error log\t%s, on the drive\n", cli.Printable(t.ErrorLog))
 		}
@@ -139,7 +142,7 @@ func formatEnding(t control.TaskInfo) string {
 	case "lost", "cancelled":
 		return t.Cause
 	}
-	return fmt.Sprintf("%s, exit code %d", t.Cause, *t.ExitCode)
+	return fmt.Sprintf("%s, exit code %d", cmp.Or(signalText(t), t.Cause), *t.ExitCode)
 }
 
 func taskMoveCmd() *cobra.Command {
@@ -192,6 +195,7 @@ inputs that failed or have a note.`,
 		if t.State != "cancelled" && t.Error != "" && !cli.WantsJSON(c) {
 			fmt.Fprintln(c.ErrOrStderr(), cli.PrintableText(strings.TrimSuffix(t.Error, "\n")))
 		}
+		printWarning(c, signalText(t))
 		printRetryAdvice(c, t)
 		if code := exitCode(t); code != 0 {
 			return cli.SilentExitCode(code)
