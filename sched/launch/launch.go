@@ -385,6 +385,7 @@ func (p taskProcess) Wait() plane.Ending {
 	return plane.Ending{
 		Cause:      outcome.Cause.String(),
 		ExitCode:   int64(outcome.ExitCode),
+		Signal:     outcome.Signal,
 		Result:     outcome.Result,
 		Error:      outcome.Err,
 		Notes:      outcome.Notes,
