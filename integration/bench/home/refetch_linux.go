@@ -53,7 +53,10 @@ func refetchesAfterCrash(t *trial) {
 		}
 
 		d.machines[leader].peer.Kill()
-		t.await("a new leader", func() bool { return !slices.Contains([]string{"", old}, client.Status().Cluster.Leader) })
+		t.await("a new leader", func() bool {
+			now := client.Status().Cluster.Leader
+			return now != "" && now != old
+		})
 		time.Sleep(settleTime)
 	})
 }
