@@ -46,10 +46,15 @@ For a directory, the command returns once its files are counted. Programs that e
 An ACCOUNT is user:NAME or peer:NAME; user:* and peer:* cover all accounts without such a limit of their own. Account
 limits apply to the control plane, not to files:
   tasks=N/TIME         tasks submitted within TIME
-  keys=N  bytes=SIZE   keys in "dfsctl kv" and their size, charged to the account that last set them`,
+  keys=N  bytes=SIZE   keys in "dfsctl kv" and their size, charged to the account that last set them
+
+Users also have limits on running tasks:
+  cpus=N  gpus=N       CPUs and GPUs in use at once; further tasks wait
+  time=TIME            longest run of a task, and the limit of a task without --timeout
+  default-memory=SIZE  memory limit of a task without --memory, instead of 512 MiB`,
 		Example: `  dfsctl quota set ./photos bytes=100G,files=50000
   dfsctl quota set user:ann tasks=100/1h,keys=1000,bytes=4M
-  dfsctl quota set 'user:*' tasks=1000/1d`,
+  dfsctl quota set 'user:*' cpus=16,gpus=1,time=2d`,
 		Args:              cobra.MinimumNArgs(2),
 		ValidArgsFunction: completeQuota,
 	}

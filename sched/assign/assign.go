@@ -193,12 +193,19 @@ func UnmetClaims(t plane.Ready, free map[string]int64) (unmet []plane.Amount) {
 // take earlier ones into account: it counts each assigned task as running in peers, and subtracts the task's claims
 // from freeResources. It also notes in peers the room that they keep.
 //
+// A task that would exceed its owner's limits is skipped too, and keeps no room.
+//
 // Among the members of a task group, the one with the fewest CPUs comes first. memberTasks is Reply.Tasks.
 func Plan(
 	tasks []plane.Ready, peers []CandidatePeer, freeResources map[string]int64, memberTasks ...plane.Task,
 ) (plan []Assignment) {
 	keeper := roomKeeper{peers: peers}
+	planned := plannedByOwner{}
 	fits := func(t *plane.Ready) bool {
+		if !planned.hasRoomFor(t) {
+			return false
+		}
+
 		need := loadOf(t.Needs())
 		// In a busy cluster most tasks find no room. Check that first, because Refuses formats a reason.
 		accepts := func(p CandidatePeer) bool { return p.fits(need, p.running) && !p.Refuses(*t) }
@@ -230,6 +237,7 @@ func Plan(
 			freeResources[c.Resource] -= c.N
 		}
 
+		planned.add(t)
 		chosen := &peers[best]
 		why := explainChoice(chosen, peers, t, eligible)
 		plan = append(plan, Assignment{t.ID, chosen.Peer, why, chosen.AddTask(*t)})

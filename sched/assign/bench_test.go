@@ -13,10 +13,14 @@ func BenchmarkPlan(b *testing.B) {
 	for name, tc := range map[string]struct {
 		tasks int
 		specs []plane.Spec
+		limit uint64 // on each member's CPUs; 0: none
 	}{
-		"few":   {32, []plane.Spec{{}}},
-		"small": {2_000, []plane.Spec{{}}},
-		"mixed": {2_000, mixed},
+		"few":   {32, []plane.Spec{{}}, 0},
+		"small": {2_000, []plane.Spec{{}}, 0},
+		"mixed": {2_000, mixed, 0},
+
+		"small-limited": {2_000, []plane.Spec{{}}, 16},
+		"mixed-limited": {2_000, mixed, 16},
 	} {
 		reply := plane.Reply{Schedule: plane.Schedule{Discipline: "fcfs"}}
 		for i := range 16 {
@@ -33,6 +37,9 @@ func BenchmarkPlan(b *testing.B) {
 			spec := tc.specs[i%len(tc.specs)]
 			task := plane.Task{ID: uint64(i + 1), Owner: plane.MemberOwner(uint32(i % 50)), Spec: spec}
 			reply.Work = append(reply.Work, task.Ready())
+			if tc.limit > 0 {
+				reply.Work[i].Headroom = plane.Headroom{Owner: uint64(i%50 + 1), CPUs: tc.limit}
+			}
 		}
 
 		b.Run(name, func(b *testing.B) {

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -16,7 +17,8 @@ import (
 )
 
 // QuotaAsk sets limits of an account: user:NAME or peer:NAME; the name * stands for all. The keys of Limits are tasks,
-// keys and bytes. A null removes a limit; limits that are not named stay as they are.
+// keys and bytes, and for users also cpus, gpus, time (in nanoseconds) and default-memory (in bytes). A null removes a
+// limit; limits that are not named stay as they are.
 type QuotaAsk struct {
 	Account string                 `json:"account"`
 	Limits  map[string]*QuotaLimit `json:"limits,omitempty"`
@@ -36,6 +38,8 @@ type Quota struct {
 	Tasks   uint64                `json:"tasks"`
 	Keys    uint64                `json:"keys"`
 	Bytes   uint64                `json:"bytes"`
+	CPUs    uint64                `json:"cpus,omitempty"` // of running tasks; counted once any run limit is set
+	GPUs    uint64                `json:"gpus,omitempty"`
 }
 
 // Quotas lists the accounts that use something or have a limit.
@@ -82,6 +86,9 @@ func limitsText(limits map[string]*QuotaLimit) string {
 		value := "none"
 		if l != nil {
 			value = strconv.FormatUint(l.Most, 10)
+			if resource == plane.OfTime {
+				value = time.Duration(l.Most).String()
+			}
 			if l.Within > 0 {
 				value += "/" + l.Within.String()
 			}
@@ -101,13 +108,7 @@ func (q *quotaHandler) get(ctx context.Context, req QuotaAsk) (Quota, error) {
 		return Quota{}, err
 	}
 
-	account := plane.Account{Name: req.Account}
-	for _, x := range r.Accounts {
-		if x.Name == req.Account {
-			account = x
-		}
-	}
-	doc := quotaOf(account, r.Accounts)
+	doc := quotaOf(req.Account, r.Ledger())
 	doc.Schema = Schema
 	return doc, nil
 }
@@ -115,23 +116,36 @@ func (q *quotaHandler) get(ctx context.Context, req QuotaAsk) (Quota, error) {
 func (q *quotaHandler) list(ctx context.Context, _ struct{}) (Quotas, error) {
 	doc := Quotas{Schema: Schema, Quotas: []Quota{}}
 	r, err := q.log.askFresh(ctx, plane.Ask{What: plane.AskAccounts})
+	var names []string
 	for _, a := range r.Accounts {
-		doc.Quotas = append(doc.Quotas, quotaOf(a, r.Accounts))
+		names = append(names, a.Name)
+	}
+	for _, load := range r.Loads {
+		if load.Account != plane.UserAccount { // tasks without an owner
+			names = append(names, load.Account)
+		}
+	}
+	slices.Sort(names)
+
+	ledger := r.Ledger()
+	for _, name := range slices.Compact(names) {
+		doc.Quotas = append(doc.Quotas, quotaOf(name, ledger))
 	}
 	return doc, err
 }
 
-func quotaOf(account plane.Account, accounts []plane.Account) Quota {
-	var wildcard plane.Account
-	for _, x := range accounts {
-		if x.Name == account.Anybody() {
-			wildcard = x
-		}
+func quotaOf(name string, ledger *plane.Ledger) Quota {
+	account := ledger.Account(name)
+	quota := Quota{
+		Account: name,
+		Limits:  map[string]QuotaLimit{},
+		Keys:    account.Keys,
+		Bytes:   account.Bytes,
+		CPUs:    ledger.Load(name).CPUs,
+		GPUs:    ledger.Load(name).GPUs,
 	}
-
-	quota := Quota{Account: account.Name, Limits: map[string]QuotaLimit{}, Keys: account.Keys, Bytes: account.Bytes}
-	for _, resource := range []string{plane.OfTasks, plane.OfKeys, plane.OfBytes} {
-		l, ok := account.Limit(resource, &wildcard)
+	for _, resource := range plane.LimitNames {
+		l, ok := account.Limit(resource, ledger.Account(account.Anybody()))
 		if !ok {
 			continue
 		}
@@ -143,8 +157,7 @@ func quotaOf(account plane.Account, accounts []plane.Account) Quota {
 	return quota
 }
 
-// accountingState is a link.State that charges keys to the account of this peer. It adds to the error of an exceeded
-// quota the command that changes the quota.
+// accountingState is a link.State that charges keys to the account of this peer, and calls adviseOnQuota.
 type accountingState struct{ link.State }
 
 // Propose implements link.State.
@@ -154,18 +167,43 @@ func (l accountingState) Propose(ctx context.Context, op plane.Op) (plane.Result
 	}
 
 	res, err := l.State.Propose(ctx, op)
-	if e, ok := errors.AsType[*fault.Error](err); ok && strings.HasPrefix(e.Op, plane.QuotaOp) {
-		subject := strings.TrimPrefix(e.Op, plane.QuotaOp)
-		i := strings.LastIndexByte(subject, ' ')
-		account := subject[:i]
-		limit := subject[i+1:] + "=NUMBER"
-		if strings.Contains(account, " ") {
-			account = strconv.Quote(account)
-		}
-		if strings.HasPrefix(limit, plane.OfTasks) {
-			limit += "/TIME"
-		}
-		err = fault.Advise(err, "dfsctl quota set %s %s", account, limit)
+	return res, adviseOnQuota(err)
+}
+
+// adviseOnQuota adds to the error of an exceeded quota the command that changes the quota.
+func adviseOnQuota(err error) error {
+	e, ok := errors.AsType[*fault.Error](err)
+	if !ok || !strings.HasPrefix(e.Op, plane.QuotaOp) {
+		return err
 	}
-	return res, err
+
+	subject := strings.TrimPrefix(e.Op, plane.QuotaOp)
+	i := strings.LastIndexByte(subject, ' ')
+	account, resource := subject[:i], subject[i+1:]
+	if strings.ContainsAny(account, " *") {
+		account = strconv.Quote(account)
+	}
+
+	switch resource {
+	case plane.OfTasks:
+		return fault.Advise(err, "dfsctl quota set %s %s=NUMBER/TIME", account, resource)
+	case plane.OfTime:
+		return fault.Advise(err, "give a shorter --timeout, or ask an admin for: dfsctl quota set %s time=TIME", account)
+	case plane.OfCPUs, plane.OfGPUs:
+		return fault.Advise(err, "give fewer --%s, or ask an admin for: dfsctl quota set %s %[1]s=NUMBER", resource,
+			account)
+	}
+	return fault.Advise(err, "dfsctl quota set %s %s=NUMBER", account, resource)
+}
+
+// checkSecretTimeout refuses confidential tasks that ask for more time than their owner may have. The log cannot do
+// that, because it does not see their timeout.
+func (s *taskSubmitter) checkSecretTimeout(ctx context.Context, op *plane.Submit) error {
+	task := plane.Task{Owner: op.Owner, Spec: op.Tasks[0]}
+	task.Login = cmp.Or(loginOf(ctx), s.tasks.logins.of(op.Owner))
+	r, _, err := s.log.Ask(ctx, plane.Ask{What: plane.AskAccounts}, false)
+	if err != nil {
+		return err
+	}
+	return adviseOnQuota(r.Ledger().CheckFits(&task))
 }

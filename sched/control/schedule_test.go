@@ -50,3 +50,28 @@ func TestQueueAndWhyUseTheSchedulersOrder(t *testing.T) {
 		}
 	}
 }
+
+func TestWhyNamesTheLimitAndTheParent(t *testing.T) {
+	peer := newTestPeer(t)
+	s := startService(t, peer)
+	ann := plane.MemberOwner(1000)
+	large := submitAs(t, peer, ann, 1, plane.Spec{Login: "ann", CPUs: 4})
+	mustPropose(t, peer, &plane.SetQuota{Account: "user:*", Limits: []plane.Limit{{Of: plane.OfCPUs, Most: 2}}})
+	parent := submitAs(t, peer, ann, 1, plane.Spec{Login: "ann", CPUs: 2})
+	startTask(t, peer, parent)
+	pid := must[plane.Task](t)(s.tasks.find(t.Context(), taskID(parent))).PID
+	child := submitAs(t, peer, ann, 1, plane.Spec{Login: "ann", Parent: pid})
+
+	for id, want := range map[uint64][]string{
+		large: {"it needs 4 CPUs, more than the quota user:* cpus=2, so it waits until an admin raises that"},
+		child: {
+			"it needs 1 CPU, and its owner's tasks use 2 of the quota user:* cpus=2",
+			"its parent, task " + taskID(parent) + ", holds 2 of these CPUs, and keeps them while it waits for a child",
+		},
+	} {
+		reasons := must[TaskInfo](t)(s.tasks.info(asMember(t.Context(), ann), TaskName{ID: taskID(id)})).Reasons
+		if got := reasons[:len(reasons)-1]; !slices.Equal(got, want) { // the last is about the peer
+			t.Errorf("task %d: %q, want %q", id, got, want)
+		}
+	}
+}

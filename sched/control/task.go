@@ -69,7 +69,7 @@ type TaskAsk struct {
 }
 
 // Unlimited is the value of TaskAsk.Timeout or TaskAsk.CPU that means no limit. The value 0 selects the default limit.
-const Unlimited = 100 * 365 * 24 * time.Hour
+const Unlimited = plane.NoTimeout
 
 // Array submits a task for each number from First to Last. A task finds its number in DFS_INDEX and
 // SLURM_ARRAY_TASK_ID.
@@ -223,7 +223,7 @@ func describeTask(t plane.Task) TaskInfo {
 		Log:          log,
 		ErrorLog:     errorLog,
 		CPUs:         t.CPUs,
-		MemoryLimit:  t.Memory,
+		MemoryLimit:  t.MemoryLimit(),
 		GPUs:         t.GPUs,
 		GPUType:      t.GPUType,
 		Label:        t.Label,
@@ -236,7 +236,7 @@ func describeTask(t plane.Task) TaskInfo {
 		MaxFailures:  t.MaxFailures,
 	}
 
-	if limit := time.Duration(t.Timeout); limit < Unlimited {
+	if limit := t.TimeLimit(); limit < Unlimited {
 		doc.TimeLimit = limit.Seconds()
 	}
 	if t.State != plane.TaskPending {

@@ -61,6 +61,12 @@ func (t *taskHandler) pendingReasons(ctx context.Context, task plane.Task) ([]st
 	if i := slices.IndexFunc(r.Work, func(listed plane.Ready) bool { return listed.ID == task.ID }); i >= 0 {
 		ready.Reserves = r.Work[i].Reserves // tasks that were queued by old releases reserve nothing
 	}
+
+	limits, err := t.exceededLimits(ctx, &task, r.Attempts)
+	if err != nil {
+		return nil, err
+	}
+	reasons = append(reasons, limits...)
 	reasons = append(reasons, missingResources(ready, r.Bank)...)
 	if len(reasons) == 0 {
 		reasons = roomReasons(ready, r)
@@ -132,4 +138,50 @@ func missingResources(task plane.Ready, bank plane.Bank) (reasons []string) {
 			plane.BankersMax))
 	}
 	return reasons
+}
+
+// exceededLimits names the limits of its owner for which a task must wait.
+func (t *taskHandler) exceededLimits(
+	ctx context.Context, task *plane.Task, attempts []plane.Attempt,
+) (reasons []string, err error) {
+	r, _, err := t.log.Ask(ctx, plane.Ask{What: plane.AskAccounts}, false) // the caller has just caught up
+	if err != nil {
+		return nil, err
+	}
+
+	add := func(reason string) {
+		if reason != "" && !slices.Contains(reasons, reason) { // a member's two accounts mostly give the same reason
+			reasons = append(reasons, reason)
+		}
+	}
+	for _, d := range r.Ledger().Demands(task) {
+		needed := plural.Count(d.Needed, d.Unit, d.Unit+"s")
+		switch {
+		case d.Needed > d.Most:
+			add(fmt.Sprintf("it needs %s, more than the quota %s, so it waits until an admin raises that", needed,
+				d.OwnerLimit))
+		case d.Exceeds():
+			add(fmt.Sprintf("it needs %s, and its owner's tasks use %d of the quota %s", needed, d.Used, d.OwnerLimit))
+			add(t.parentReason(ctx, task, d, attempts))
+		}
+	}
+	return reasons, nil
+}
+
+// parentReason says whether a task's own parent holds CPUs for which the task waits, or returns "".
+func (t *taskHandler) parentReason(
+	ctx context.Context, task *plane.Task, d plane.Demand, attempts []plane.Attempt,
+) string {
+	i := slices.IndexFunc(attempts, func(a plane.Attempt) bool { return a.PID == task.Parent })
+	if task.Parent == 0 || i < 0 || d.Of != plane.OfCPUs || attempts[i].Needs().CPUs == 0 {
+		return ""
+	}
+
+	parent := attempts[i]
+	r, _, err := t.log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: parent.ID}, false)
+	if err != nil || firstTask(r.Tasks).Owner != task.Owner { // only a remark depends on it
+		return ""
+	}
+	return fmt.Sprintf("its parent, task %d, holds %d of these CPUs, and keeps them while it waits for a child",
+		parent.ID, parent.Needs().CPUs)
 }

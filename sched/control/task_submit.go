@@ -305,6 +305,10 @@ func (s *taskSubmitter) proposeConfidential(ctx context.Context, op *plane.Submi
 			"this peer runs no tasks, and no other peer may run a confidential one")
 	}
 
+	if err := s.checkSecretTimeout(ctx, op); err != nil {
+		return doc, err
+	}
+
 	var secretNames []string
 	for i, spec := range op.Tasks {
 		if len(spec.Claims) > 0 {

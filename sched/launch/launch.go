@@ -110,15 +110,16 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 		Network:            task.Network,
 		Host:               host,
 		Limits: runner.Limits{
-			Time:   time.Duration(task.Timeout),
+			Time:   task.TimeLimit(),
 			CPU:    time.Duration(task.CPU),
-			Memory: task.Memory,
+			Memory: task.MemoryLimit(),
 			Output: task.Output,
 		},
 		Stdout: attempt.Output.Writer(worker.Stdout),
 		Stderr: attempt.Output.Writer(worker.Stderr),
 	}
 
+	job.TimeIsQuota = task.HasQuotaTimeout()
 	job.Umask = options.Umask
 	job.OpenFiles = runner.FileLimit(options.OpenFiles)
 	job.CPUs = int(task.CPUs)

@@ -100,6 +100,8 @@ type Reply struct {
 	Input      Input
 
 	Room RoomFacts `level:"25"` // of AskWork
+
+	Loads []AccountLoad `level:"28"` // of AskAccounts
 }
 
 // Lock is a file lock, or a wait for one, as part of the wait-for graph.
@@ -138,7 +140,13 @@ func (r *Reply) fields(f *wire.FieldCodec) {
 	r.Schedule.fields(f)
 	wire.List(f, &r.Accounts, AccountsMax, func(a *Account) { a.fields(f) })
 	r.Input.fields(f)
+	if !f.More(len(r.Room.Starts)+len(r.Room.Kept)+len(r.Loads) > 0) {
+		return
+	}
 	r.Room.fields(f)
+	if f.More(len(r.Loads) > 0) {
+		wire.List(f, &r.Loads, replyItemsMax, func(l *AccountLoad) { l.fields(f) })
+	}
 }
 
 const replyItemsMax = 100_000
@@ -201,6 +209,9 @@ func (v View) Answer(ask Ask) (reply Reply, err error) {
 		return v.answerTasks(ask)
 	case AskAccounts:
 		reply.Accounts, err = v.Accounts()
+		if err == nil {
+			reply.Loads, err = v.accountLoads()
+		}
 	case AskProposers:
 		reply.Reports, err = v.proposers()
 	case AskProcesses:

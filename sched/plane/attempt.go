@@ -17,7 +17,8 @@ import (
 // again (see loseTask).
 //
 // Result.Tokens has one entry for each of IDs: the fencing token of the new attempt, which Finish must present. The
-// entry is 0 if Peer did not get the task, usually because another peer's Take came first.
+// entry is 0 if Peer did not get the task, usually because another peer's Take came first, or because the task
+// would exceed its owner's run limits.
 type Take struct {
 	Session uint64
 	Peer    string
@@ -55,7 +56,8 @@ func (o *Take) apply(m *stateMutator) (Result, error) {
 	for i, id := range o.IDs {
 		var t Task
 		if !m.load(key(keyTask, id), &t) || t.State != TaskPending || t.Waits != ForPeer || !t.mayRunOn(o.Peer) ||
-			m.cancelIfStopped(sched, &t) || uint64(o.cardsAt(i).Len()) != t.GPUs || !m.takeClaims(&t) {
+			m.cancelIfStopped(sched, &t) || uint64(o.cardsAt(i).Len()) != t.GPUs || !m.isWithinRunLimits(&t) ||
+			!m.takeClaims(&t) {
 			continue
 		}
 		if err := m.addOwned(o.Session, keyTask, idName(id)); err != nil {
@@ -77,7 +79,9 @@ func (o *Take) apply(m *stateMutator) (Result, error) {
 		t.Ended = 0
 		t.Ending = Ending{}
 		t.Stopped = false
+		t.Quota = m.attemptLimits(&t)
 
+		m.changeLoad(&t, addLoad)
 		procs.addProcessOf(&t)
 		m.recordMemberTurn(&t)
 		m.saveTask(&t)
@@ -88,6 +92,7 @@ func (o *Take) apply(m *stateMutator) (Result, error) {
 	if procs.hasNewProcess {
 		m.saveProcesses(procs)
 	}
+	m.splitReadyLists(sched)
 	m.saveSchedule(sched)
 	return res, nil
 }
@@ -216,6 +221,7 @@ func (m *stateMutator) endAttempt(schedule *Schedule, t *Task) {
 	m.delete(key(keyAttempt, t.ID))
 	m.endProcessOf(t)
 	m.releaseClaims(t)
+	m.changeLoad(t, removeLoad)
 	schedule.Running--
 	t.Token = 0
 	t.Session = 0

@@ -66,9 +66,6 @@ type RoomFacts struct {
 }
 
 func (r *RoomFacts) fields(f *wire.FieldCodec) {
-	if !f.More(len(r.Starts)+len(r.Kept) > 0) {
-		return
-	}
 	wire.List(f, &r.Starts, replyItemsMax, func(v *int64) { wire.Ints(f, v) })
 	wire.List(f, &r.Kept, replyItemsMax, func(k *KeptRoom) { k.fields(f) })
 }

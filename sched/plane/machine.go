@@ -66,6 +66,8 @@ type stateMutator struct {
 	counterValues  stateCounters
 	countersLoaded bool
 	accounts       map[string]*Account // the accounts that the op has used
+	runState       *runLimitState      // see runLimits
+	ledger         *Ledger
 	// cached by an op that ends many tasks; nil: each change loads and stores the table
 	cachedProcesses *processTable
 	err             error

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
@@ -21,6 +22,9 @@ const (
 	OfKeys  = "keys"  // keys of the shared memory that it was the last to set
 	OfBytes = "bytes" // bytes of these keys and their values
 )
+
+// LimitNames has the things that an account can limit.
+var LimitNames = append([]string{OfTasks, OfKeys, OfBytes}, runResources...)
 
 // The account of a user is UserAccount + "ann", that of a peer PeerAccount + "host-a". The limits of Anybody apply to
 // all accounts without one of their own.
@@ -57,7 +61,7 @@ type Account struct {
 
 func (a *Account) fields(f *wire.FieldCodec) {
 	wire.String(f, &a.Name, accountNameMax)
-	wire.List(f, &a.Limits, 3, func(l *Limit) { l.fields(f) })
+	wire.List(f, &a.Limits, len(LimitNames), func(l *Limit) { l.fields(f) })
 	wire.Uints(f, &a.Keys)
 	wire.Uints(f, &a.Bytes)
 	wire.Uints(f, &a.Tasks)
@@ -67,7 +71,14 @@ func (a *Account) fields(f *wire.FieldCodec) {
 // Limit returns the limit of an account for a resource: its own, otherwise that of wildcard. It returns false if there
 // is none.
 func (a *Account) Limit(resource string, wildcard *Account) (Limit, bool) {
-	for _, l := range slices.Concat(a.Limits, wildcard.Limits) {
+	if l, ok := a.ownLimit(resource); ok {
+		return l, true
+	}
+	return wildcard.ownLimit(resource)
+}
+
+func (a *Account) ownLimit(resource string) (Limit, bool) {
+	for _, l := range a.Limits {
 		if l.Of == resource {
 			return l, true
 		}
@@ -98,8 +109,8 @@ type SetQuota struct {
 
 func (o *SetQuota) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Account, accountNameMax)
-	wire.List(f, &o.Limits, 3, func(l *Limit) { l.fields(f) })
-	wire.List(f, &o.Lift, 3, func(s *string) { wire.String(f, s, NameMax) })
+	wire.List(f, &o.Limits, len(LimitNames), func(l *Limit) { l.fields(f) })
+	wire.List(f, &o.Lift, len(LimitNames), func(s *string) { wire.String(f, s, NameMax) })
 }
 
 func (o *SetQuota) check() error {
@@ -113,14 +124,20 @@ func (o *SetQuota) check() error {
 		if l.Of == OfTasks && (l.Within < int64(time.Second) || l.Within > int64(TTLMax)) {
 			return fault.New("quota", fault.Invalid, "a number of tasks within %v to %v", time.Second, TTLMax)
 		}
+		if kind == PeerAccount && isRunResource(l.Of) {
+			return fault.Advise(fault.New("quota", fault.Invalid, "only users have the limit %s", l.Of),
+				"name user:NAME; to limit a machine, use its settings task-cpus and task-memory")
+		}
+		if err := checkRunLimit(l); err != nil {
+			return err
+		}
 	}
 
 	resources := append(o.limitedResources(), o.Lift...)
 	for i, resource := range resources {
-		if (resource != OfTasks && resource != OfKeys && resource != OfBytes) ||
-			slices.Contains(resources[:i], resource) {
-			return fault.New("quota", fault.Invalid, "%q: each of %s, %s and %s once", resource, OfTasks, OfKeys,
-				OfBytes)
+		if !slices.Contains(LimitNames, resource) || slices.Contains(resources[:i], resource) {
+			return fault.New("quota", fault.Invalid, "%q: name each of these limits at most once: %s", resource,
+				strings.Join(LimitNames, ", "))
 		}
 	}
 	return checkName("quota", name)
@@ -133,12 +150,27 @@ func (o *SetQuota) limitedResources() (resources []string) {
 	return resources
 }
 
+func (o *SetQuota) level() uint32 {
+	if slices.ContainsFunc(append(o.limitedResources(), o.Lift...), isRunResource) {
+		return level.Level28
+	}
+	return 0
+}
+
 func (o *SetQuota) apply(m *stateMutator) (Result, error) {
 	a := m.loadAccount(o.Account)
 	replaced := append(o.limitedResources(), o.Lift...)
 	a.Limits = slices.DeleteFunc(a.Limits, func(l Limit) bool { return slices.Contains(replaced, l.Of) })
 	a.Limits = append(a.Limits, o.Limits...)
 	slices.SortFunc(a.Limits, func(x, y Limit) int { return strings.Compare(x.Of, y.Of) })
+
+	if slices.ContainsFunc(o.limitedResources(), isRunResource) {
+		m.enableRunLimits()
+		m.splitReadyLists(m.loadSchedule())
+	}
+	if slices.ContainsFunc(replaced, isRunResource) {
+		m.notifyTopic(TopicTasks)
+	}
 	return Result{}, nil
 }
 
@@ -202,12 +234,16 @@ func (m *stateMutator) limitOf(a *Account, resource string) (Limit, bool) {
 	return a.Limit(resource, &wildcard)
 }
 
-// userAccounts returns the accounts that count the tasks of an owner. A member has one by number, and one by name. If
-// only one of them has a limit of its own, the other is left out, because it would bring back the limit of Anybody.
-func (m *stateMutator) userAccounts(owner, login string) []string {
-	names := slices.Compact(slices.Concat(accountsOf(login, ""), accountsOf(OwnerName(owner), "")))
+// userAccountNames returns the accounts of an owner. A member has one by name, and one by number.
+func userAccountNames(owner, login string) []string {
+	return slices.Compact(slices.Concat(accountsOf(login, ""), accountsOf(OwnerName(owner), "")))
+}
+
+// chooseAccounts returns those of an owner's accounts that limit a resource. If only one of them has such a limit of
+// its own, the other is left out, because it would bring back the limit of Anybody.
+func chooseAccounts(names []string, resource string, load func(name string) *Account) []string {
 	limited := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-		_, hasOwnLimit := m.loadAccount(name).Limit(OfTasks, &Account{})
+		_, hasOwnLimit := load(name).ownLimit(resource)
 		return !hasOwnLimit
 	})
 	if len(limited) > 0 {
@@ -219,7 +255,8 @@ func (m *stateMutator) userAccounts(owner, login string) []string {
 // chargeTasks counts tasks like spec against the quotas of their owner and of the peer that has submitted them.
 // fault.Quota: the tasks exceed one of these.
 func (m *stateMutator) chargeTasks(owner string, spec *Spec, tasks uint64) error {
-	for _, name := range append(m.userAccounts(owner, spec.Login), accountsOf("", spec.Home)...) {
+	users := chooseAccounts(userAccountNames(owner, spec.Login), OfTasks, m.loadAccount)
+	for _, name := range append(users, accountsOf("", spec.Home)...) {
 		a := m.loadAccount(name)
 		l, ok := m.limitOf(a, OfTasks)
 		if !ok {

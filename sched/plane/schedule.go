@@ -129,6 +129,9 @@ func (t *Task) readyListNames() (list, legacyList string) {
 	return requirements, requirements
 }
 
+// readyListOffset is the position of the list's name in a readyKey.
+const readyListOffset = 10
+
 func (t *Task) readyKey(list string) []byte {
 	return key(keyReady, t.orderVersion, list, nameTerminator, t.rank, t.ID)
 }
@@ -154,6 +157,10 @@ func (m *stateMutator) makeReady(schedule *Schedule, t *Task) {
 		}
 	}
 
+	if m.runLimits() != nil {
+		list = t.ownerList(list)
+	}
+
 	m.save(t.readyKey(list), &ready)
 	m.notifyTopic(TopicTasks)
 }
@@ -165,6 +172,9 @@ func (m *stateMutator) removeReady(t *Task) {
 	m.delete(t.readyKey(legacyList))
 	if list != legacyList && m.hasLevel(level.Everyday) {
 		m.delete(t.readyKey(list))
+	}
+	if m.runLimits() != nil {
+		m.delete(t.readyKey(t.ownerList(list)))
 	}
 }
 

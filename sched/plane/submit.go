@@ -89,6 +89,9 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 	remainders := map[uint64]uint64{}
 	for i := range o.Tasks {
 		t := Task{ID: m.nextToken(), Owner: o.Owner, Spec: o.Tasks[i], Submitted: m.opCtx.Time, OnlyPeer: o.onlyPeer}
+		if err := m.checkRunLimits(&t); err != nil {
+			return Result{}, err
+		}
 		m.recordSubmitter(&t)
 		if m.isPinnedToPeer(&t) {
 			t.OnlyPeer = t.ChosenPeer()

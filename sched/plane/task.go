@@ -398,6 +398,8 @@ type Task struct {
 	Origin Origin  `level:"28"` // only with NoSandbox
 	Cards  gpu.Set `level:"28"` // of the newest attempt; only with GPUs
 
+	Quota AttemptLimits `level:"28"` // of the newest attempt
+
 	Expected                  int64 // run time in nanoseconds, as estimated when the task became ready; 0: unknown
 	Submitted, Started, Ended int64
 	Ending
@@ -429,8 +431,13 @@ func (t *Task) fields(f *wire.FieldCodec) {
 	wire.String(f, &t.Peer, OwnerMax)
 	wire.String(f, &t.Why, WhyMax)
 	wire.Bools(f, &t.Cancelled, &t.Stopped)
-	if boolWithAddedFields(f, &t.Moving, cooperationFields.when(t.Revivable || t.Retried), cooperationFields) != 0 {
+	added := cooperationFields.when(t.Revivable || t.Retried) | level28Fields.when(t.Quota != AttemptLimits{})
+	added = boolWithAddedFields(f, &t.Moving, added, cooperationFields|level28Fields)
+	if added&cooperationFields != 0 {
 		wire.Bools(f, &t.Revivable, &t.Retried)
+	}
+	if added&level28Fields != 0 {
+		t.Quota.fields(f)
 	}
 	wire.String(f, &t.OnlyPeer, OwnerMax)
 	wire.Uints(f, &t.PID)
@@ -481,6 +488,7 @@ type Ready struct {
 	GPUs      uint64    `level:"28"` // as in Spec
 	GPUType   string    `level:"28"` // as in Spec
 	Applicant Applicant `level:"28"` // only with NoSandbox
+	Headroom  Headroom  `level:"28"` // only in answers
 
 	sortKey []byte // its position among all ready tasks
 }
@@ -495,14 +503,19 @@ func (r *Ready) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &r.Input)
 	peerBlocksFields(f, &r.Near)
 
+	hasMode := r.NoSandbox || r.GPUs > 0 || r.GPUType != "" || r.Applicant != Applicant{}
 	added := wayBackFields.when(r.CPUs > 0 || r.Parent > 0 || r.Reserves || r.OnDrive) |
-		level28Fields.when(r.NoSandbox || r.GPUs > 0 || r.GPUType != "" || r.Applicant != Applicant{})
+		level28Fields.when(hasMode || r.Headroom != Headroom{})
 	added = boolWithAddedFields(f, &r.Terminal, added, wayBackFields|level28Fields)
 	if added&wayBackFields != 0 {
 		wire.Uints(f, &r.CPUs, &r.Parent)
 		wire.Bools(f, &r.Reserves, &r.OnDrive)
 	}
 	if added&level28Fields != 0 {
+		r.Headroom.fields(f)
+		wire.Bools(f, &hasMode)
+	}
+	if hasMode {
 		wire.Bools(f, &r.NoSandbox)
 		wire.Uints(f, &r.GPUs)
 		wire.String(f, &r.GPUType, NameMax)

@@ -171,6 +171,9 @@ func (m *stateMutator) reopenTask(t *Task) (Result, error) {
 	if m.isSweepStopped(t) {
 		return Result{}, fault.New("task retry", fault.Stale, "the batch has reached --max-failures again")
 	}
+	if err := m.checkRunLimits(t); err != nil {
+		return Result{}, err
+	}
 
 	schedule := m.loadSchedule()
 	if err := m.takeQueueRoom("task retry", schedule, t.Owner, 1); err != nil {

@@ -127,10 +127,15 @@ func (t *Task) End() uint64 { return t.endSeq }
 // These first tasks may all be blocked by a lack of memory or of the bank's resources, while a later task could run. To
 // find such a task, set scanAll. Work then reads the whole lists, and returns from each list up to readyPerList tasks
 // for each combination of size, terminal and claims, and as many children of tasks.
+//
+// Work leaves out the tasks that must wait for their owner's run limits, and does not count that as leaving out.
 func (v View) Work(scanAll bool) (work []Ready, more bool, err error) {
+	var found []*Ready
 	var from []byte
+	finder := v.newHeadroomFinder()
 	for {
 		var listPrefix []byte
+		var headroom Headroom
 		count := 0
 		countByNeed := map[string]int{} // by need
 		var decodeErr error
@@ -138,6 +143,10 @@ func (v View) Work(scanAll bool) (work []Ready, more bool, err error) {
 			switch prefix := k[:len(k)-16]; {
 			case listPrefix == nil:
 				listPrefix = bytes.Clone(prefix)
+				var fits bool
+				if headroom, fits = finder.ofList(k); !fits {
+					return false
+				}
 			case !bytes.Equal(listPrefix, prefix):
 				return false
 			case count == readyPerList:
@@ -161,11 +170,12 @@ func (v View) Work(scanAll bool) (work []Ready, more bool, err error) {
 			}
 
 			r.sortKey = readySortKey(k)
-			work = append(work, r)
+			r.Headroom = headroom
+			found = append(found, &r)
 			return true
 		})
 
-		if err := cmp.Or(err, decodeErr); err != nil {
+		if err := cmp.Or(err, decodeErr, finder.err); err != nil {
 			return nil, false, err
 		}
 		if listPrefix == nil {
@@ -175,29 +185,34 @@ func (v View) Work(scanAll bool) (work []Ready, more bool, err error) {
 		// Continue with the next list: this key comes after all keys of the present one.
 		from = append(listPrefix[:len(listPrefix)-1], nameTerminator+1)
 	}
-	sortReady(work)
-	return work, more, nil
+	return sortReady(found), more, nil
 }
 
 // wholeQueue returns all ready tasks in the order of the discipline. They have only the fields that decide their turn.
-func (v View) wholeQueue() (work []Ready, err error) {
+func (v View) wholeQueue() ([]Ready, error) {
+	var found []*Ready
 	var decodeErr error
-	err = v.reader.Scan(key(keyReady), nil, func(k, b []byte) bool {
+	err := v.reader.Scan(key(keyReady), nil, func(k, b []byte) bool {
 		var r Ready
 		decodeErr = decode(b, &r)
-		work = append(work,
-			Ready{ID: r.ID, Runtime: r.Runtime, CPUs: r.CPUs, Terminal: r.Terminal, sortKey: readySortKey(k)})
+		r = Ready{ID: r.ID, Runtime: r.Runtime, CPUs: r.CPUs, Terminal: r.Terminal, sortKey: readySortKey(k)}
+		found = append(found, &r)
 		return decodeErr == nil
 	})
-	sortReady(work)
-	return work, cmp.Or(err, decodeErr)
+	return sortReady(found), cmp.Or(err, decodeErr)
 }
 
 // readySortKey returns the key of a ready task without the name of its list.
-func readySortKey(k []byte) []byte { return slices.Concat(k[2:10], k[len(k)-16:]) }
+func readySortKey(k []byte) []byte { return slices.Concat(k[2:readyListOffset], k[len(k)-16:]) }
 
-func sortReady(work []Ready) {
-	slices.SortFunc(work, func(a, b Ready) int { return bytes.Compare(a.sortKey, b.sortKey) })
+// sortReady returns the tasks in the order of the discipline. It sorts pointers, because a Ready is large.
+func sortReady(tasks []*Ready) (work []Ready) {
+	slices.SortFunc(tasks, func(a, b *Ready) int { return bytes.Compare(a.sortKey, b.sortKey) })
+	work = slices.Grow(work, len(tasks))
+	for _, r := range tasks {
+		work = append(work, *r)
+	}
+	return work
 }
 
 // Attempts returns the running attempts by id.

@@ -65,6 +65,7 @@ type Job struct {
 	NoSandbox bool
 	Cards     *gpu.Set // the GPUs that srun divides among steps; nil: the machine offers none
 
+	TimeIsQuota     bool // Limits.Time comes from its owner's quota, so --timeout cannot raise it
 	MayLeaveSandbox bool // its submitter could ask for NoSandbox, so a note may suggest that
 
 	WatchStdin   bool // without Stdin, the program gets an empty file in place of /dev/null; see Outcome.ReadStdin
@@ -129,6 +130,13 @@ func (l Limits) withDefaults(defaults Limits) Limits {
 		Output:    firstNonZero(l.Output, defaults.Output),
 		Processes: firstNonZero(l.Processes, defaults.Processes),
 	}
+}
+
+func (j *Job) timeoutMessage() string {
+	if j.TimeIsQuota {
+		return fmt.Sprintf("not done after %v, which is the limit time= of its owner's quota", j.Limits.Time)
+	}
+	return fmt.Sprintf("not done after %v: --timeout gives it more time", j.Limits.Time)
 }
 
 func firstNonZero[T int | int64 | uint64 | time.Duration](a, b T) T {

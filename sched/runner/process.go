@@ -364,8 +364,7 @@ func (p *Process) watchLimits(programDone <-chan struct{}) {
 
 		switch cause {
 		case TimedOut:
-			p.stop(cause, fmt.Sprintf("not done after %v: --timeout gives it more time", p.job.Limits.Time),
-				p.job.Grace)
+			p.stop(cause, p.job.timeoutMessage(), p.job.Grace)
 			return
 		case OutOfCPU:
 			p.kill(cause, fmt.Sprintf("used %v of CPU time: --cpu gives it more", p.job.Limits.CPU))

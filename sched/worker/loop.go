@@ -270,7 +270,8 @@ func (w *Worker) isIdle() bool {
 // tasksToTake returns the tasks that this peer should take. First, these are the tasks that assign.Plan assigns to this
 // peer. Second, this peer steps in for tasks that were assigned to another peer, which has not taken them in time.
 // (That peer may be dead, or may have computed a different plan.) hasRoom reports whether this peer could accept even
-// more tasks. If the plan lets this peer keep room for a large task, tasksToTake also tells the log.
+// more tasks, as far as their owners' limits allow. If the plan lets this peer keep room for a large task, tasksToTake
+// also tells the log.
 func (w *Worker) tasksToTake(
 	ctx context.Context, reply plane.Reply, self string,
 ) (assigned []assign.Assignment, hasRoom bool) {
@@ -331,7 +332,8 @@ func (w *Worker) tasksToTake(
 	}
 	w.atCapacity = peers[selfIndex].SlotsInUse() >= peers[selfIndex].Capacity
 	takesAnyTask := peers[selfIndex].Runtimes&plane.OnlyConfidential == 0
-	return assigned, peers[selfIndex].Available && takesAnyTask && !w.atCapacity
+	hasRoom = peers[selfIndex].Available && takesAnyTask && !w.atCapacity
+	return assigned, hasRoom && !assign.ExhaustsLimits(reply.Work, assignments)
 }
 
 // recordRoom proposes op, unless it is nil. It pauses between ops, because two peers that cannot hear each other's

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -51,7 +52,19 @@ func SetQuota(c *cobra.Command, args []string) error {
 
 // RemoveQuota removes all limits of the account args[0].
 func RemoveQuota(c *cobra.Command, args []string) error {
-	return SetQuota(c, []string{args[0], "tasks=none,keys=none,bytes=none"})
+	quota, err := callPlane[control.Quota](c, "quota/get", control.QuotaAsk{Account: args[0]})
+	if err != nil {
+		return err
+	}
+
+	// A cluster of an earlier level knows only the first three limits, and refuses to lift others.
+	settings := []string{args[0], "tasks=none,keys=none,bytes=none"}
+	for _, resource := range runLimitColumns {
+		if _, isSet := quota.Limits[resource]; isSet {
+			settings = append(settings, resource+"=none")
+		}
+	}
+	return SetQuota(c, settings)
 }
 
 // CompleteAccount completes the names of accounts.
@@ -67,7 +80,7 @@ func parseLimits(text string) (map[string]*control.QuotaLimit, error) {
 	limits := map[string]*control.QuotaLimit{}
 	for _, part := range human.SplitSettings(text) {
 		resource, value, _ := strings.Cut(part, "=")
-		resource = strings.ToLower(strings.TrimSpace(resource))
+		resource = strings.ReplaceAll(human.NormalizeWord(resource), "_", "-")
 		value = strings.TrimSpace(value)
 		if resource == "files" {
 			return nil, cli.Hint(fault.New("quota", fault.Invalid, "an account has no limit on files"),
@@ -78,48 +91,90 @@ func parseLimits(text string) (map[string]*control.QuotaLimit, error) {
 			continue
 		}
 
-		l := &control.QuotaLimit{}
-		number, period, hasPeriod := strings.Cut(value, "/")
-		n, err := human.ParseSize(number)
+		l, err := parseLimit(resource, value)
 		if errors.Is(err, human.ErrFraction) {
 			return nil, human.FractionError("quota", part)
 		}
-		if err == nil && hasPeriod {
-			l.Within, err = human.ParseDuration(period)
+		if err != nil {
+			return nil, fault.New("quota", fault.Invalid, "%q: write tasks=100/1h, keys=1000, bytes=4M, cpus=8, "+
+				"gpus=1, time=12h, default-memory=2G, or =none", part)
 		}
-		if err != nil || hasPeriod != (resource == plane.OfTasks) {
-			return nil, fault.New("quota", fault.Invalid, "%q: write tasks=100/1h, keys=1000, bytes=4M, or =none", part)
-		}
-
-		l.Most = uint64(n)
-		limits[resource] = l
+		limits[resource] = &l
 	}
 	return limits, nil
 }
 
+func parseLimit(resource, value string) (l control.QuotaLimit, err error) {
+	switch resource {
+	case plane.OfTime:
+		d, err := human.ParseDuration(value)
+		return control.QuotaLimit{Most: uint64(d)}, err
+	case plane.OfTasks:
+		var period string
+		value, period, _ = strings.Cut(value, "/")
+		if l.Within, err = human.ParseDuration(period); err != nil {
+			return l, err
+		}
+	}
+
+	n, err := human.ParseSize(value)
+	l.Most = uint64(n)
+	return l, err
+}
+
+// runLimitColumns has the limits that the table of accounts shows only if an account has one of them.
+var runLimitColumns = []string{plane.OfCPUs, plane.OfGPUs, plane.OfTime, plane.OfDefaultMemory}
+
+func hasRunLimit(q control.Quota) bool {
+	return slices.ContainsFunc(runLimitColumns, func(resource string) bool {
+		_, isSet := q.Limits[resource]
+		return isSet
+	})
+}
+
 // WriteQuotas prints a table of accounts.
 func WriteQuotas(w io.Writer, qs ...control.Quota) {
-	fmt.Fprintln(w, "ACCOUNT\tTASKS\tKEYS\tBYTES")
-	for _, q := range qs {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", cli.Printable(q.Account), formatUsage(q, plane.OfTasks, q.Tasks),
-			formatUsage(q, plane.OfKeys, q.Keys), formatUsage(q, plane.OfBytes, q.Bytes))
+	withRunLimits := slices.ContainsFunc(qs, hasRunLimit)
+	fmt.Fprint(w, "ACCOUNT\tTASKS\tKEYS\tBYTES")
+	if withRunLimits {
+		fmt.Fprint(w, "\t", strings.ToUpper(strings.Join(runLimitColumns, "\t")))
 	}
+	fmt.Fprintln(w)
+
+	for _, q := range qs {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s", cli.Printable(q.Account), formatUsage(q, plane.OfTasks, q.Tasks),
+			formatUsage(q, plane.OfKeys, q.Keys), formatUsage(q, plane.OfBytes, q.Bytes))
+		if withRunLimits {
+			fmt.Fprintf(w, "\t%s\t%s\t%s\t%s", formatUsage(q, plane.OfCPUs, q.CPUs),
+				formatUsage(q, plane.OfGPUs, q.GPUs), formatUsage(q, plane.OfTime, 0),
+				formatUsage(q, plane.OfDefaultMemory, 0))
+		}
+		fmt.Fprintln(w)
+	}
+}
+
+// durationInWords returns a text such as "2 days".
+func durationInWords(d time.Duration) string {
+	if day := 24 * time.Hour; d%day == 0 {
+		return clock.InWords(fmt.Sprintf("%dd", d/day))
+	}
+	return clock.InWords(d.String())
 }
 
 // formatUsage returns the usage and the limit of an account.
 func formatUsage(q control.Quota, resource string, used uint64) string {
 	l, limited := q.Limits[resource]
 	switch {
-	case !limited && resource == plane.OfTasks:
-		return "-" // usage is not counted without a limit
+	case !limited && (resource == plane.OfTasks || resource == plane.OfTime || resource == plane.OfDefaultMemory):
+		return "-" // no usage is counted
 	case !limited:
 		return strconv.FormatUint(used, 10)
 	case l.Within > 0:
-		within := l.Within.String()
-		if day := 24 * time.Hour; l.Within%day == 0 {
-			within = fmt.Sprintf("%dd", l.Within/day)
-		}
-		return fmt.Sprintf("%d of %d within %s", used, l.Most, clock.InWords(within))
+		return fmt.Sprintf("%d of %d within %s", used, l.Most, durationInWords(l.Within))
+	case resource == plane.OfTime:
+		return durationInWords(time.Duration(l.Most))
+	case resource == plane.OfDefaultMemory:
+		return human.FormatLimit(int64(l.Most))
 	case resource == plane.OfBytes:
 		return human.FormatUsedOf(int64(used), int64(l.Most))
 	}

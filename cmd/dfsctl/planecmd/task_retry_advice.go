@@ -35,7 +35,7 @@ func exceededLimit(t control.TaskInfo) string {
 	switch {
 	case t.State != "failed":
 		return ""
-	case t.Cause == "timed out":
+	case t.Cause == "timed out" && !strings.Contains(t.Error, "quota"): // no flag raises a quota
 		return "timeout"
 	case t.Cause == "out of CPU time":
 		return "cpu"

@@ -10,7 +10,7 @@ var (
 	groupedNumber = regexp.MustCompile(`^[1-9]\d{0,2}([,'’_\p{Zs}]\d{3})+$`)
 	nonDigit      = regexp.MustCompile(`\D`)
 
-	settingName = regexp.MustCompile(`^\w+=`)
+	settingName = regexp.MustCompile(`^\w[\w-]*=`)
 )
 
 // StripSeparators returns a whole number such as "50,000" without its separators of thousands, and any other text
