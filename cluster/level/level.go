@@ -252,6 +252,7 @@ const (
 	//   - A task can follow the end of others, and name its output by its id: plane.Spec.AfterAny and OutPattern.
 	//   - An ending names its signal, and counts the replaced files: plane.Ending.Signal and Replaced.
 	//   - Users have run limits: plane.OfCPUs and three more in plane.SetQuota, plane.AccountLoad and plane.Task.Quota.
+	//   - The state has daily totals of each owner's tasks: plane.Usage.
 	Level28 uint32 = 28
 
 	Floor  = Cooperation // the level of the last release, and the lowest at which this program serves

@@ -15,6 +15,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsctl/locate"
+	"dfs/cmd/dfsctl/planecmd"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/clock"
@@ -49,6 +50,8 @@ type topTask struct {
 	Expected float64 `json:"expected_seconds"` // 0: unknown
 	Label    string  `json:"label,omitempty"`
 	Login    string  `json:"owner_name,omitempty"`
+
+	Live *control.LiveUsage `json:"live"`
 }
 
 func (x *app) topCmd() *cobra.Command {
@@ -117,7 +120,7 @@ func fetchTopReport(c *cobra.Command, client *admin.Client) (doc topReport, err 
 	for _, t := range tasks.Tasks {
 		if t.State == "running" {
 			doc.Tasks = append(doc.Tasks,
-				topTask{t.ID, t.Name, t.Owner, t.Peer, t.Execution, t.Expected, t.Label, t.Login})
+				topTask{t.ID, t.Name, t.Owner, t.Peer, t.Execution, t.Expected, t.Label, t.Login, t.Live})
 		}
 	}
 	slices.SortStableFunc(doc.Tasks, func(a, b topTask) int { return cmp.Compare(b.Running, a.Running) })
@@ -141,6 +144,7 @@ func fetchRunQueue(c *cobra.Command) (queue control.RunQueue, tasks control.Task
 	defer cancel()
 	if err = client.Ask(ctx, "sched/queue", struct{}{}, &queue); err == nil && queue.Running > 0 {
 		err = client.Ask(ctx, "task/list", struct{}{}, &tasks)
+		client.AddLiveUsage(ctx, tasks.Tasks)
 	}
 	return queue, tasks, err
 }
@@ -193,14 +197,15 @@ func printTopTasks(w io.Writer, tasks []topTask) {
 	if len(tasks) == 0 {
 		return
 	}
-	fmt.Fprintln(w, "\nTASK\tPROGRAM\tMACHINE\tOWNER\tTIME\tEXPECTED")
+	fmt.Fprintln(w, "\nTASK\tPROGRAM\tMACHINE\tOWNER\tTIME\tEXPECTED\tCPU\tMEMORY")
 	for _, t := range tasks[:min(len(tasks), 20)] {
 		expected := "-"
 		if t.Expected > 0 {
 			expected = wholeSeconds(t.Expected).String()
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%v\t%s\n", t.ID, cli.Printable(cmp.Or(t.Label, t.Name)), t.Peer,
-			cmp.Or(t.Login, t.Owner), wholeSeconds(t.Running), expected)
+		cpu, memory := planecmd.FormatLiveUsage(t.Live)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%v\t%s\t%s\t%s\n", t.ID, cli.Printable(cmp.Or(t.Label, t.Name)), t.Peer,
+			cmp.Or(t.Login, t.Owner), wholeSeconds(t.Running), expected, cpu, memory)
 	}
 	if more := len(tasks) - 20; more > 0 {
 		fmt.Fprintf(w, "and %d more\n", more)

@@ -28,7 +28,7 @@ func MemberSocket(dataDir string) string {
 
 // memberVerbs are served to members by the usual handlers, which then see only the member's tasks.
 var memberVerbs = []string{"submit", "batch", "info", "list", "history", "wait", "output", "feed", "attach", "cancel",
-	"retry", "revive", "cancel-all", "close-batch", "ended", "siblings", "mode", "cancel-owner"}
+	"retry", "revive", "cancel-all", "close-batch", "ended", "siblings", "mode", "live", "usage", "cancel-owner"}
 
 // Members returns the handler for MemberSocket, whose server must have Caller as its ConnContext. group is a name or a
 // number of this machine.

@@ -41,6 +41,7 @@ type Service struct {
 	outputs   *outputHandler
 	feeder    *stdinFeeder
 	signals   *signalSender
+	live      *liveUsageHandler
 	worker    *worker.Worker // nil: this peer runs no tasks
 }
 
@@ -81,6 +82,7 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 
 	s.submitter = &taskSubmitter{log: client, tasks: s.tasks, runtimes: &installedRuntimesCache{log: client}}
 	s.outputs = &outputHandler{log: client, topics: s.topics, tasks: s.tasks, fetcher: jsonOutputFetcher{client}}
+	s.live = &liveUsageHandler{tasks: s.tasks}
 	s.feeder = &stdinFeeder{log: client, topics: s.topics}
 	return s
 }
@@ -104,6 +106,7 @@ func (s *Service) Work(w *worker.Worker) {
 	s.feeder.taskIO = w
 	s.feeder.worker = w
 	s.signals.taskIO = w
+	s.live.meter = w
 }
 
 // UseDaemon gives the Service a client of the daemon's admin socket. The Service uses it to learn which peers are dead,
@@ -132,7 +135,7 @@ func (s *Service) Run(ctx context.Context) error {
 func (s *Service) Register(mux *http.ServeMux) {
 	for _, part := range []interface{ registerRoutes(*http.ServeMux) }{
 		s.keys, s.semaphores, s.queues, s.bank, s.memories, s.deadlocks, s.processes, s.schedule, s.quotas,
-		s.submitter, s.tasks, s.outputs, s.feeder, s.signals,
+		s.submitter, s.tasks, s.outputs, s.feeder, s.signals, s.live,
 	} {
 		part.registerRoutes(mux)
 	}

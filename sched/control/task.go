@@ -151,6 +151,8 @@ type TaskInfo struct {
 	Runtime     string `json:"runtime,omitempty"`      // one of plane.Runtimes
 	WhyStarlark string `json:"why_starlark,omitempty"` // if the submitter has not asked for Starlark
 
+	Live *LiveUsage `json:"live,omitempty"` // only of a running task, after Client.AddLiveUsage
+
 	Batch string `json:"batch,omitempty"` // only in "task/list": the first listed task of the same batch
 
 	Label string   `json:"label,omitempty"` // as in TaskAsk

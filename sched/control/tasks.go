@@ -36,6 +36,7 @@ func (t *taskHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "task/list", t.list)
 	handle(mux, "task/history", t.history)
 	handle(mux, "task/stats", t.stats)
+	handle(mux, "task/usage", t.usage)
 	handle(mux, "task/wait", t.wait)
 	handle(mux, "task/cancel", t.cancel)
 	handleRaw(mux, "task/attach", t.attach)

@@ -33,6 +33,7 @@ const (
 	// Reports has the Runtimes of each member that may take tasks, also while it is away. The daemon answers it.
 	AskAbilities
 	AskProposers // Reports has the Proposer of each member that may submit tasks; below level.Level28 it is empty
+	AskUsage     // From and Number: the arguments of View.Usage
 )
 
 const (
@@ -102,6 +103,8 @@ type Reply struct {
 	Room RoomFacts `level:"25"` // of AskWork
 
 	Loads []AccountLoad `level:"28"` // of AskAccounts
+
+	Usage []Usage `level:"28"`
 }
 
 // Lock is a file lock, or a wait for one, as part of the wait-for graph.
@@ -113,7 +116,10 @@ type Lock struct {
 
 func (r *Reply) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &r.Revision)
-	wire.Bools(f, &r.More, &r.Ready)
+	wire.Bools(f, &r.More)
+	if boolWithAddedFields(f, &r.Ready, level28Fields.when(len(r.Usage) > 0), level28Fields) != 0 {
+		wire.List(f, &r.Usage, replyItemsMax, func(u *Usage) { u.fields(f) })
+	}
 	wire.List(f, &r.Entries, replyItemsMax, func(e *kv.Entry) { (*kvEntry)(e).fields(f) })
 	wire.List(f, &r.Events, replyItemsMax, func(e *kv.Event) { (*kvEvent)(e).fields(f) })
 	wire.List(f, &r.Sessions, SessionsMax, func(s *Session) { s.fields(f) })
@@ -214,6 +220,8 @@ func (v View) Answer(ask Ask) (reply Reply, err error) {
 		}
 	case AskProposers:
 		reply.Reports, err = v.proposers()
+	case AskUsage:
+		reply.Usage, err = v.Usage(int64(ask.From), int64(ask.Number))
 	case AskProcesses:
 		reply.Processes, err = v.Processes()
 	default:

@@ -46,7 +46,15 @@ func formatSeconds(s float64) string {
 func newTaskQueryCmd(use, short, verb string, text func(io.Writer, control.TaskInfo)) *cobra.Command {
 	c := &cobra.Command{Use: use + " ID", Short: short, Args: cobra.ExactArgs(1), ValidArgsFunction: completeTask}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return callAndPrint(c, verb, control.TaskName{ID: args[0]}, text)
+		t, err := callPlane[control.TaskInfo](c, verb, control.TaskName{ID: args[0]})
+		tasks := []control.TaskInfo{t}
+		if err == nil {
+			err = addLiveUsage(c, tasks)
+		}
+		if err != nil {
+			return err
+		}
+		return cli.PrintResult(c, tasks[0], func(w io.Writer) { text(w, tasks[0]) })
 	}
 	return c
 }
@@ -99,8 +107,10 @@ func (x *SubcommandFactory) taskInfoCmd() *cobra.Command {
 		if t.ExitCode != nil {
 			fmt.Fprintf(w, "ended\t%s\n", formatEnding(t))
 		}
-		fmt.Fprintf(w, "times\twaited %s, ran %s, %s of CPU\n", formatSeconds(t.Waiting), formatSeconds(t.Execution),
-			formatSeconds(t.CPU))
+		fmt.Fprintf(w, "times\t%s\n", formatTaskTimes(t))
+		if t.Live != nil && t.Live.Memory != nil {
+			fmt.Fprintf(w, "uses\t%s of memory\n", cluster.FormatBytes(*t.Live.Memory))
+		}
 		if t.Memory > 0 {
 			fmt.Fprintf(w, "peak\t%s of memory\n", cluster.FormatBytes(t.Memory))
 		}
@@ -270,30 +280,7 @@ func taskHistoryCmd() *cobra.Command {
 	c.Flags().StringVar(&f.Peer, "peer", "", "only tasks that ran on this peer")
 	c.Flags().StringVar(&f.Name, "name", "", "only tasks with this program, or with this --name of run")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return callAndPrint(c, "task/history", f, func(w io.Writer, d control.Tasks) { writeTasks(w, d.Tasks) })
-	}
-	return c
-}
-
-func taskStatsCmd() *cobra.Command {
-	c := &cobra.Command{
-		Use:   "stats",
-		Short: "show waiting, execution and turnaround times, per peer and in total",
-		Args:  cobra.NoArgs,
-	}
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		return callAndPrint(c, "task/stats", struct{}{}, func(w io.Writer, d control.TaskStats) {
-			fmt.Fprintf(w, "%d wait, %d run, %d done, %d failed, %d cancelled\n", d.Pending, d.Running, d.Done,
-				d.Failed, d.Cancelled)
-			if d.Hits+d.Misses > 0 {
-				fmt.Fprintf(w, "%d results were used again, %d times there was none\n", d.Hits, d.Misses)
-			}
-			fmt.Fprintln(w, "PEER\tTASKS\tSUCCEEDED\tWAITING\tEXECUTION\tTURNAROUND\tPER SECOND")
-			for _, p := range append(d.Peers, d.All) {
-				fmt.Fprintf(w, "%s\t%d\t%.0f%%\t%s\t%s\t%s\t%.2f\n", p.Peer, p.Tasks, 100*p.Succeeded,
-					formatSeconds(p.Waiting), formatSeconds(p.Execution), formatSeconds(p.Turnaround), p.Throughput)
-			}
-		})
+		return callAndPrint(c, "task/history", f, func(w io.Writer, d control.Tasks) { writeTasks(w, d.Tasks, false) })
 	}
 	return c
 }

@@ -13,15 +13,14 @@ import (
 	"dfs/sched/control"
 )
 
-const taskTableHeader = "ID\tSTATE\tNAME\tPEER\tATTEMPT\tWAITED\tRAN\tOWNER"
-
 func taskListCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list",
 		Short: "list waiting and running tasks",
 		Args:  cobra.NoArgs,
 		Long: `List the waiting and running tasks. On a terminal, each batch takes one line, with its oldest task's
-ID and the longest times.
+ID and the longest times. A terminal and --json also show the CPU time and memory of running tasks, with "?" if
+a task's peer cannot tell them.
 
 Members of a task group see only their own tasks, plus a count per owner on standard error.`,
 	}
@@ -36,8 +35,14 @@ Members of a task group see only their own tasks, plus a count per owner on stan
 		}
 
 		out, isFile := c.OutOrStdout().(*os.File)
-		fold := isFile && cli.IsTerminal(out) && !*expand
-		err = cli.PrintResult(c, doc, func(w io.Writer) { writeTaskList(w, doc, fold) })
+		onTerminal := isFile && cli.IsTerminal(out)
+		if onTerminal || cli.WantsJSON(c) {
+			if err := addLiveUsage(c, doc.Tasks); err != nil {
+				return err
+			}
+		}
+
+		err = cli.PrintResult(c, doc, func(w io.Writer) { writeTaskList(w, doc, onTerminal, *expand) })
 		if !cli.WantsJSON(c) {
 			printOwnerCounts(c, doc)
 		}
@@ -46,7 +51,7 @@ Members of a task group see only their own tasks, plus a count per owner on stan
 	return c
 }
 
-func writeTaskList(w io.Writer, doc control.Tasks, fold bool) {
+func writeTaskList(w io.Writer, doc control.Tasks, onTerminal, expand bool) {
 	more := ""
 	if doc.More {
 		more = "more than "
@@ -55,10 +60,10 @@ func writeTaskList(w io.Writer, doc control.Tasks, fold bool) {
 
 	switch {
 	case len(doc.Tasks) == 0:
-	case fold:
+	case onTerminal && !expand:
 		writeBatches(w, doc.Tasks)
 	default:
-		writeTasks(w, doc.Tasks)
+		writeTasks(w, doc.Tasks, onTerminal)
 	}
 }
 
@@ -79,10 +84,21 @@ func printOwnerCounts(c *cobra.Command, doc control.Tasks) {
 	}
 }
 
-func writeTasks(w io.Writer, tasks []control.TaskInfo) {
-	fmt.Fprintln(w, taskTableHeader)
+// writeTasks prints a table. Scripts read its columns, so those of withUsage are only for terminals.
+func writeTasks(w io.Writer, tasks []control.TaskInfo, withUsage bool) {
+	fmt.Fprint(w, "ID\tSTATE\tNAME\tPEER\tATTEMPT\tWAITED\tRAN\tOWNER")
+	if withUsage {
+		fmt.Fprint(w, "\tCPU\tMEMORY")
+	}
+	fmt.Fprintln(w)
+
 	for _, t := range tasks {
 		writeTask(w, t)
+		if withUsage {
+			cpu, memory := FormatLiveUsage(t.Live)
+			fmt.Fprintf(w, "\t%s\t%s", cpu, memory)
+		}
+		fmt.Fprintln(w)
 	}
 }
 
@@ -91,7 +107,7 @@ func writeTask(w io.Writer, t control.TaskInfo) {
 	if t.Confidential && name == "" {
 		name = "(confidential)"
 	}
-	fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", t.ID, t.State, cli.Printable(name), orDash(t.Peer),
+	fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s", t.ID, t.State, cli.Printable(name), orDash(t.Peer),
 		t.Attempt, formatSeconds(t.Waiting), formatSeconds(t.Execution), t.ShownOwner())
 }
 
@@ -106,10 +122,11 @@ func writeBatches(w io.Writer, tasks []control.TaskInfo) {
 		batches[t.Batch] = append(batches[t.Batch], t)
 	}
 
-	fmt.Fprintln(w, taskTableHeader)
+	var lines []control.TaskInfo
 	for _, id := range order {
-		writeTask(w, foldBatch(batches[id]))
+		lines = append(lines, foldBatch(batches[id]))
 	}
+	writeTasks(w, lines, true)
 	if len(order) < len(tasks) {
 		fmt.Fprintln(w, "--expand lists each task of a batch")
 	}
@@ -139,6 +156,7 @@ func foldBatch(tasks []control.TaskInfo) control.TaskInfo {
 		line.Execution = max(line.Execution, t.Execution)
 	}
 
+	line.Live = sumLiveUsage(tasks)
 	line.State = fmt.Sprintf("%d pending, %d running", len(tasks)-running, running)
 	if len(peers) > 1 {
 		line.Peer = cli.Count(len(peers), "peer")

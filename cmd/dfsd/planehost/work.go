@@ -121,7 +121,7 @@ func (p *SidecarBackend) ServeRelay(
 		return nil, err
 	}
 	// the other verbs feed or signal a task, which needs the right to make changes
-	if verb != link.OutputVerb {
+	if verb != link.OutputVerb && verb != link.MeasureVerb {
 		if err := (roster.RoleChecker{Roster: p.Roster}).RequireWriter(from); err != nil {
 			return nil, err
 		}
