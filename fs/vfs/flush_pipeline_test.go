@@ -82,11 +82,11 @@ func TestWindowsAreStoredDuringTheSyncOfEarlierOnes(t *testing.T) {
 		w := newLargeWrite(t, d, d.Blocks)
 
 		w.start(0, 64)
-		if windows, _ := d.Blocks.Counts(); windows != 11 {
-			t.Errorf("got %d stored windows, want the 7 of the sync and 4 more", windows)
+		if windows, _ := d.Blocks.Counts(); windows != 13 {
+			t.Errorf("got %d stored windows, want the 7 of the sync and 6 more", windows)
 		}
-		if got := w.writtenMiB.Load(); got != 47 {
-			t.Errorf("got %d MiB in the buffer, want 47, which leaves a quarter of the mount's buffers", got)
+		if got := w.writtenMiB.Load(); got != 55 {
+			t.Errorf("got %d MiB in the buffer, want 55, which leaves an eighth of the mount's buffers", got)
 		}
 		if got := w.committedMiB(); got != 0 {
 			t.Errorf("%d MiB are committed before their sync", got)

@@ -50,7 +50,7 @@ type BufferLimits struct {
 }
 
 // Fits reports whether the buffers have room for a write of the given cost. The link would be idle while placed windows
-// are synced and committed. So they do not count against the file's limit, as long as a quarter of the mount's buffers
+// are synced and committed. So they do not count against the file's limit, as long as an eighth of the mount's buffers
 // stays free for other files.
 func (f *File) Fits(cost int64, limits BufferLimits) bool {
 	fileUsed := f.Cost() + cost
@@ -64,7 +64,7 @@ func (f *File) Fits(cost int64, limits BufferLimits) bool {
 			fileUsed -= fl.cost()
 		}
 	}
-	return fileUsed <= limits.File && mountUsed <= limits.Mount-limits.Mount/4
+	return fileUsed <= limits.File && mountUsed <= limits.Mount-limits.Mount/8
 }
 
 // isPlaced reports whether the flush shares a commit, and the peers have its bytes.

@@ -132,7 +132,7 @@ func (m *mount) writeStream(first int, appends bool) pendingCall {
 		if cost > model.limits.File {
 			m.report.Overlaps++
 		}
-		if cost > model.limits.File*3/2 || cost+model.otherFiles > model.limits.Mount {
+		if cost > model.limits.File*7/4 || cost+model.otherFiles > model.limits.Mount {
 			m.fail("the file takes %d bytes, with limits of %+v", cost, model.limits)
 		}
 		m.flushFullWindows()
