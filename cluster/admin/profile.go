@@ -7,7 +7,6 @@ import (
 	"net/http/pprof"
 	"runtime"
 	"sync"
-	"time"
 
 	"dfs/net/fault"
 )
@@ -22,10 +21,13 @@ func serveProfiles(mux *http.ServeMux) {
 	mux.Handle("GET /debug/pprof/block", blockProfile)
 }
 
+// blockSampleNanos is the average waiting time for each sample of the block profile.
+const blockSampleNanos = 10_000
+
 // The runtime has one sampling rate of each kind, so all sockets share these handlers.
 var (
 	mutexProfile = &sampledProfile{name: "mutex", rate: 1, setRate: func(n int) { runtime.SetMutexProfileFraction(n) }}
-	blockProfile = &sampledProfile{name: "block", rate: int(10 * time.Microsecond), setRate: runtime.SetBlockProfileRate}
+	blockProfile = &sampledProfile{name: "block", rate: blockSampleNanos, setRate: runtime.SetBlockProfileRate}
 )
 
 // sampledProfile serves a profile whose samples cost processor time. The runtime takes them only during a request.
