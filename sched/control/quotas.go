@@ -188,7 +188,8 @@ func adviseOnQuota(err error) error {
 	case plane.OfTasks:
 		return fault.Advise(err, "dfsctl quota set %s %s=NUMBER/TIME", account, resource)
 	case plane.OfTime:
-		return fault.Advise(err, "give a shorter --timeout, or ask an admin for: dfsctl quota set %s time=TIME", account)
+		return fault.Advise(err, "give a shorter --timeout, or ask an admin for: dfsctl quota set %s time=TIME",
+			account)
 	case plane.OfCPUs, plane.OfGPUs:
 		return fault.Advise(err, "give fewer --%s, or ask an admin for: dfsctl quota set %s %[1]s=NUMBER", resource,
 			account)

@@ -14,7 +14,7 @@ const ownerListPrefix = "\xff"
 
 // ownerList returns the part of a list in which t waits while run limits are in use.
 func (t *Task) ownerList(list string) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %d %d", t.Owner, t.Login, t.Needs().CPUs, t.GPUs))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%x %x %d %d", t.Owner, t.Login, t.Needs().CPUs, t.GPUs))
 	return fmt.Sprintf("%s%x%s", ownerListPrefix, sum[:12], list)
 }
 
