@@ -27,9 +27,21 @@ func (f *FS) newReadAheadCache(maxBytes int64) *readahead.Cache {
 		Blocks:    f.blocks,
 		Self:      f.opts.Self,
 		MaxBytes:  maxBytes,
-		RoundTrip: func(e extent.Extent) time.Duration { return roundTripTo(e, f.opts.MinDistance) },
+		RoundTrip: f.roundTripWithoutQueues,
 		Start:     f.background.start,
 	})
+}
+
+// movedRTTMin is a round trip that queues on a fast network seldom cause. It shows that a machine has moved away, long
+// before Options.MinDistance does.
+const movedRTTMin = 30 * time.Millisecond
+
+// roundTripWithoutQueues implements readahead.Options.RoundTrip.
+func (f *FS) roundTripWithoutQueues(e extent.Extent) time.Duration {
+	if trip := roundTripTo(e, f.opts.Distance); trip >= movedRTTMin {
+		return trip
+	}
+	return roundTripTo(e, f.opts.MinDistance)
 }
 
 // Read fills p with the file's bytes at off, with this mount's own writes, and returns their number. It is less than
