@@ -20,7 +20,7 @@ import (
 
 const (
 	// SealMargin is how long before the end of a lease the sealing begins. It should end before the guard acts.
-	SealMargin = 2 * GuardMargin
+	SealMargin = GuardMargin + 250*time.Millisecond
 	// overdueAfter is the shortest time from a renewal to a sealing. On a distant link, leases come that close to their
 	// end all the time.
 	overdueAfter = 3 * lease.RenewInterval
