@@ -238,3 +238,14 @@ func TestDistantMountIsNotSealedBetweenRenewals(t *testing.T) {
 		fx.wantNotified(map[string]bool{fmt.Sprintf("attr %d", dirD): false})
 	})
 }
+
+// Pruning a file with a long name would free its pages.
+func TestMarksEndBeforeAMountGoesIdle(t *testing.T) {
+	runWithIdleDriver(t, Options{}, func(fx *idleFixture) {
+		fx.core.marks.set(keptFile, meta.NameInDir{Dir: dirD, Name: "long"}, fx.now())
+		time.Sleep(IdleAfter - marksSweepInterval)
+		if fx.core.marks.Any() {
+			t.Fatal("the mark is still there")
+		}
+	})
+}

@@ -117,13 +117,14 @@ func (d *Driver) shortenNames(ctx context.Context, senders *sync.WaitGroup) {
 	marks := d.core.marks
 	endAll := !d.canExpire
 	d.mu.Unlock()
+
+	marks.sweep(d.opts.Now()) // not in the rounds, whose length would let the marks outlast IdleAfter
 	if !marks.Any() || d.isShorteningNames.Swap(true) {
 		return
 	}
 
 	senders.Go(func() {
 		defer d.isShorteningNames.Store(false)
-		marks.sweep(d.opts.Now())
 		var inos []meta.Ino
 		if endAll {
 			inos = marks.All()
