@@ -119,7 +119,7 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 		Stderr: attempt.Output.Writer(worker.Stderr),
 	}
 
-	job.TimeIsQuota = task.HasQuotaTimeout()
+	job.QuotaTime = time.Duration(task.Quota.Time)
 	job.Umask = options.Umask
 	job.OpenFiles = runner.FileLimit(options.OpenFiles)
 	job.CPUs = int(task.CPUs)

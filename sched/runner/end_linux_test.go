@@ -140,6 +140,48 @@ func advanceWallTime(p *Process, by time.Duration) {
 	clock.Wake(p.frozenChanged)
 }
 
+func TestGraceDoesNotExtendTimeQuota(t *testing.T) {
+	r := startSandboxRunner(t)
+	for name, stop := range map[string]func(*Process){
+		"timed out": func(p *Process) { advanceWallTime(p, time.Hour) },
+		"cancelled": func(p *Process) {
+			advanceWallTime(p, 50*time.Minute)
+			p.Stop(24 * time.Hour)
+		},
+	} {
+		var output syncBuffer
+		p := startJob(t, r, Job{
+			Command:   []string{"sh", "-c", "trap '' TERM; echo hi; sleep 1000"},
+			Limits:    Limits{Time: time.Hour},
+			QuotaTime: time.Hour,
+			Grace:     24 * time.Hour,
+			Stdout:    &output,
+		})
+		waitUntil(t, "its start", func() bool { return output.String() != "" })
+		stop(p)
+
+		var left time.Duration
+		waitUntil(t, "its TERM", func() bool {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			if p.termination != nil {
+				left = time.Until(p.termination.deadline)
+			}
+			return p.termination != nil
+		})
+		p.Stop(0)
+		p.Wait()
+
+		most := defaultGrace
+		if name == "cancelled" {
+			most += 10 * time.Minute
+		}
+		if left > most {
+			t.Errorf("%s: it may run for another %v, want at most %v", name, left, most)
+		}
+	}
+}
+
 // A program that is asked to stop can clean up, and its exit code counts. One that does not end is killed.
 func TestStopAllowsCleanupBeforeKill(t *testing.T) {
 	r := startSandboxRunner(t)

@@ -65,7 +65,8 @@ type Job struct {
 	NoSandbox bool
 	Cards     *gpu.Set // the GPUs that srun divides among steps; nil: the machine offers none
 
-	TimeIsQuota     bool // Limits.Time comes from its owner's quota, so --timeout cannot raise it
+	QuotaTime time.Duration // its owner's limit, which neither Limits.Time nor a longer grace exceeds; 0: none
+
 	MayLeaveSandbox bool // its submitter could ask for NoSandbox, so a note may suggest that
 
 	WatchStdin   bool // without Stdin, the program gets an empty file in place of /dev/null; see Outcome.ReadStdin
@@ -133,7 +134,7 @@ func (l Limits) withDefaults(defaults Limits) Limits {
 }
 
 func (j *Job) timeoutMessage() string {
-	if j.TimeIsQuota {
+	if j.QuotaTime == j.Limits.Time {
 		return fmt.Sprintf("not done after %v, which is the limit time= of its owner's quota", j.Limits.Time)
 	}
 	return fmt.Sprintf("not done after %v: --timeout gives it more time", j.Limits.Time)

@@ -245,6 +245,9 @@ func (p *Process) Stop(grace time.Duration) { p.stop(Killed, cancelledText, grac
 
 func (p *Process) stop(cause ExitCause, reason string, grace time.Duration) {
 	p.mu.Lock()
+	if quota := p.job.QuotaTime; quota > 0 { // or a program that ignores TERM could run as long as its owner likes
+		grace = min(grace, max(quota-p.wallTimeLocked(), 0)+defaultGrace)
+	}
 	if p.termination != nil || p.killCause != Exited {
 		if p.termination != nil && time.Now().Add(grace).Before(p.termination.deadline) {
 			p.termination.deadline = time.Now().Add(grace)
