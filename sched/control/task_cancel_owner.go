@@ -79,6 +79,15 @@ func (t *taskHandler) resolveOwners(ctx context.Context, req OwnerCancel, tasks 
 		return map[string]bool{req.Self: true}, nil
 	}
 
+	names := t.ownerNames(tasks)
+	meant := slices.IndexFunc(names, func(name string) bool {
+		return strings.EqualFold(name, strings.TrimPrefix(strings.TrimSpace(req.Owner), plane.UserAccount))
+	})
+	if meant >= 0 && !slices.Contains(names, req.Owner) {
+		return nil, fault.Advise(fault.New("task cancel", fault.NotExist, "owner %q", req.Owner),
+			"dfsctl task cancel --all --owner %q", names[meant])
+	}
+
 	owners := map[string]bool{req.Owner: true}
 	var uids []string
 	for _, task := range tasks {

@@ -47,6 +47,8 @@ func TestCancelOwnerSelectsOnePerson(t *testing.T) {
 		"root by UID":            {req: OwnerCancel{Owner: "3000", Self: "root"}, want: []int{1, 2}},
 		"a name of two users":    {req: OwnerCancel{Owner: "bob"}, kind: fault.Conflict},
 		"an unknown name":        {req: OwnerCancel{Owner: "cy"}},
+		"a name in capitals":     {req: OwnerCancel{Owner: "Ann"}, kind: fault.NotExist},
+		"the name of an account": {req: OwnerCancel{Owner: "user:ann"}, kind: fault.NotExist},
 		"no name":                {kind: fault.Invalid},
 	} {
 		t.Run(name, func(t *testing.T) {
