@@ -109,6 +109,9 @@ func parseLimit(resource, value string) (l control.QuotaLimit, err error) {
 	case plane.OfTime:
 		d, err := human.ParseDuration(value)
 		return control.QuotaLimit{Most: uint64(d)}, err
+	case plane.OfCPUs, plane.OfGPUs:
+		l.Most, err = strconv.ParseUint(human.StripSeparators(value), 10, 32)
+		return l, err
 	case plane.OfTasks:
 		var period string
 		value, period, _ = strings.Cut(value, "/")

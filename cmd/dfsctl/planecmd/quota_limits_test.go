@@ -20,7 +20,9 @@ func TestRunLimitsAreReadAsPeopleWriteThem(t *testing.T) {
 		}
 	}
 
-	for _, text := range []string{"cpus=0.5", "cpus=-1", "cpus=4/1h", "gpus=", "time=soon", "time=-1h", "tasks=5"} {
+	for _, text := range []string{
+		"cpus=0.5", "cpus=1,5", "cpus=-1", "cpus=4/1h", "gpus=", "gpus=40GB", "time=soon", "time=-1h", "tasks=5",
+	} {
 		if _, err := parseLimits(text); fault.KindOf(err) != fault.Invalid {
 			t.Errorf("%s: %v, want an invalid argument", text, err)
 		}
