@@ -45,6 +45,8 @@ type Sibling struct {
 	Awaits string        `json:"awaits,omitempty"` // a task of its --after that is failed, cancelled or forgotten
 
 	Revived bool `json:"revived,omitempty"` // it follows other tasks, and has become pending again after its end
+
+	MaxFailures uint64 `json:"max_failures,omitempty"` // as in TaskAsk
 }
 
 // Ended lists the tasks of a TaskSet that have ended.
@@ -148,6 +150,7 @@ func (t *taskHandler) siblings(ctx context.Context, req TaskName) (Siblings, err
 			return
 		}
 		sibling := Sibling{ID: taskID(other.ID), State: other.State.String(), Input: bytetext.Text(inputOf(spec))}
+		sibling.MaxFailures = other.MaxFailures
 		sibling.Revived = other.Retried && len(other.After)+len(other.AfterBatches) > 0
 		awaited := slices.Clone(other.After)
 		for _, first := range other.AfterBatches {

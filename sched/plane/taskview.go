@@ -121,8 +121,8 @@ func (v View) Ended(before uint64, limit int) (tasks []Task, more bool, err erro
 func (t *Task) End() uint64 { return t.endSeq }
 
 // Work returns ready tasks in the order of the discipline, and reports whether it has left out any. The index of ready
-// tasks has one list for each combination of runtime, member and peer to which tasks are bound. Normally Work returns
-// the first readyPerList tasks of each list.
+// tasks has one list for each combination of runtime, member and peer to which tasks are bound; see also ownerList.
+// Normally Work returns the first readyPerList tasks of each list.
 //
 // These first tasks may all be blocked by a lack of memory or of the bank's resources, while a later task could run. To
 // find such a task, set scanAll. Work then reads the whole lists, and returns from each list up to readyPerList tasks

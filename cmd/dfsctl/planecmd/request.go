@@ -47,6 +47,12 @@ func newPlaneClient(c *cobra.Command) (*control.Client, error) {
 	return control.NewClient(data), nil
 }
 
+// isFromOlderSidecar reports whether a sidecar of the last release has refused a field or a verb that it does not know.
+func isFromOlderSidecar(err error) bool {
+	return err != nil && (strings.Contains(err.Error(), "json: unknown field ") ||
+		strings.Contains(err.Error(), "answered 404 Not Found"))
+}
+
 // addPlaneHint adds a next step to errors that have none.
 func addPlaneHint(err error) error {
 	if fault.KindOf(err) == fault.Unreachable && os.Getenv("DFS_TASK") != "" {
@@ -57,7 +63,7 @@ func addPlaneHint(err error) error {
 		return err
 	}
 
-	if strings.Contains(err.Error(), "json: unknown field ") { // a sidecar of the last release
+	if isFromOlderSidecar(err) {
 		return cli.Hint(err, "this peer runs an older dfs; install the newest, and reload it: dfsd reload")
 	}
 

@@ -2,10 +2,13 @@ package planecmd
 
 import (
 	"encoding/json"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
 	"dfs/net/fault"
+	"dfs/net/localrpc"
 )
 
 // After an update, dfsctl is newer than the sidecar until the reload.
@@ -13,8 +16,14 @@ func TestNewFlagOnOlderSidecarAdvisesReload(t *testing.T) {
 	decoder := json.NewDecoder(strings.NewReader(`{"limits": {}}`))
 	decoder.DisallowUnknownFields()
 
-	err := addPlaneHint(decoder.Decode(&struct{}{}))
-	if !strings.Contains(fault.NextStep(err), "dfsd reload") {
-		t.Error(err, fault.NextStep(err))
+	answer := httptest.NewRecorder()
+	http.NewServeMux().ServeHTTP(answer, httptest.NewRequest(http.MethodPost, "/task/usage", nil))
+	resp := answer.Result()
+	defer resp.Body.Close()
+
+	for _, err := range []error{decoder.Decode(&struct{}{}), localrpc.ReadError("task/usage", resp)} {
+		if next := fault.NextStep(addPlaneHint(err)); !strings.Contains(next, "dfsd reload") {
+			t.Error(err, next)
+		}
 	}
 }

@@ -120,6 +120,20 @@ func retryRequest(c *cobra.Command) (req control.TaskRetry, err error) {
 	return req, err
 }
 
+// inRetryOrder moves the tasks that have counted for --max-failures to the end. If their inputs are bad, they would
+// otherwise stop the batch again before the others have run.
+func inRetryOrder(tasks []control.Sibling) []control.Sibling {
+	var first, last []control.Sibling
+	for _, t := range tasks {
+		if t.MaxFailures > 0 && t.State == "failed" {
+			last = append(last, t)
+		} else {
+			first = append(first, t)
+		}
+	}
+	return append(first, last...)
+}
+
 // retryBatch retries the failed and cancelled tasks of a batch. If some are refused, it retries the others, and fails.
 func retryBatch(c *cobra.Command, batch control.Siblings) error {
 	req, err := retryRequest(c)
@@ -138,7 +152,7 @@ func retryBatch(c *cobra.Command, batch control.Siblings) error {
 	hasFlags := req != control.TaskRetry{}
 	refused := 0
 	var stoppedBy error
-	for _, t := range batch.Tasks {
+	for _, t := range inRetryOrder(batch.Tasks) {
 		if stoppedBy != nil {
 			break
 		}
@@ -162,7 +176,8 @@ func retryBatch(c *cobra.Command, batch control.Siblings) error {
 		case err == nil:
 			doc.Unfit = cmp.Or(doc.Unfit, retried.Unfit)
 			doc.IDs = append(doc.IDs, t.ID)
-			req.KeepsFailures = true // the first retry has reset the count, and new failures must add up
+			// The first retry has reset the count, and new failures must add up.
+			req.KeepsFailures = req.KeepsFailures || t.MaxFailures > 0
 		case fault.KindOf(err) == fault.Refused:
 			printNote(c, "task "+t.ID+": "+cli.PrintableText(fault.Text(err)))
 			refused++

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cmd/internal/cli"
 	"dfs/sched/control"
 )
 
@@ -19,7 +20,15 @@ func TaskWhyCmd() *cobra.Command {
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		req := control.WhyAsk{TaskName: control.TaskName{ID: args[0]}, CountAhead: true}
-		return callAndPrint(c, "task/info", req, func(w io.Writer, t control.TaskInfo) {
+		t, err := callPlane[control.TaskInfo](c, "task/info", req)
+		if isFromOlderSidecar(err) {
+			t, err = callPlane[control.TaskInfo](c, "task/info", req.TaskName)
+		}
+		if err != nil {
+			return err
+		}
+
+		return cli.PrintResult(c, t, func(w io.Writer) {
 			fmt.Fprintf(w, "%s is %s\n", t.ID, t.State)
 			for _, r := range t.Reasons {
 				fmt.Fprintln(w, r)
