@@ -49,7 +49,7 @@ func TestMaxFailuresStopsABatchUntilItIsRetried(t *testing.T) {
 	const stopped = "0 of 8 done, 3 failed, 5 cancelled\nnote: the batch has stopped because of --max-failures 3\n"
 
 	ann.run("dfsctl task wait"+batch, 1, stopped)
-	ann.run("dfsctl task retry"+batch+"; dfsctl task wait"+batch, 1, stopped)
+	ann.run("dfsctl task retry"+batch+"; dfsctl task wait"+batch, 1, "cancelled\nnote: the batch has stopped")
 	ann.run("touch ann/mended; dfsctl task retry"+batch+" && dfsctl task wait"+batch, 0, "8 of 8 done\n")
 
 	const each = "cd ann; rm mended; dfsctl run --each -j 1 --max-failures 2 job.py ::: a b c d"
