@@ -92,13 +92,20 @@ async function askPanel() {
 
 // again loads the names soon, because they have changed: the longer that takes, the less often.
 let pending
+let hasUploaded = false // since the last load; the upload may have replaced the file in the panel
 export function again() {
   pending ??= setTimeout(() => {
     pending = undefined
     if (loading) return again()
     if (!searching()) load()
-    if (mode === 'earlier') askPanel()
+    if (mode === 'earlier' || hasUploaded) askPanel()
+    hasUploaded = false
   }, 500 + 5 * took)
+}
+
+function uploaded() {
+  hasUploaded = true
+  again()
 }
 
 // update notices the changes of others. It repeats a search or a long list only after an error.
@@ -420,7 +427,7 @@ export const hasFailed = () => Boolean(wrong)
 
 export function show() {
   const into = dir
-  const take = items => upload(items, into, () => dir === into && again(), strand)
+  const take = items => upload(items, into, () => dir === into && uploaded(), strand)
   const beside = side()
   viewer()
   if (list) queueMicrotask(settle)
