@@ -46,6 +46,7 @@ const VersionsMax = 10_000
 type FileVersion struct {
 	ID       string    `json:"id,omitempty"` // of an entry of the trash, or of a snapshot
 	Saved    time.Time `json:"saved"`
+	Mtime    time.Time `json:"mtime,omitzero"` // as the file showed it; differs from Saved if a program has set it
 	Size     int64     `json:"size"`
 	Replaced time.Time `json:"replaced,omitzero"`  // only for a version in the trash
 	Expires  time.Time `json:"expires,omitzero"`   // likewise; it goes earlier if space is short

@@ -65,7 +65,7 @@ var errNoMount = fault.Advise(fault.New("versions", fault.Unsupported, "the driv
 	"the same command on a machine with a mount")
 
 func describeVersion(v versions.Version) admin.FileVersion {
-	doc := admin.FileVersion{ID: v.ID(), Saved: timeOf(v.Saved()), Size: v.Size}
+	doc := admin.FileVersion{ID: v.ID(), Saved: timeOf(v.Saved()), Mtime: timeOf(v.Mtime), Size: v.Size}
 	if v.Entry != nil {
 		doc.Replaced = timeOf(v.Replaced)
 		doc.Expires = timeOf(v.Entry.Expires())
