@@ -30,6 +30,7 @@ type largeWrite struct {
 // newLargeWrite mounts the drive with the given data plane, and creates the file.
 func newLargeWrite(t *testing.T, d *fstest.Drive, blocks vfs.BlockPool) *largeWrite {
 	runInBackground(t, d.Remount(d.Meta, blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{}))
+	synctest.Wait() // before Run has started, the writer flushes each window itself
 	w := &largeWrite{T: t, drive: d, done: make(chan error, 1)}
 	w.ino, w.handle = createFile(t, d.FS, "checkpoint")
 	must(t, d.FS.AnswerRecall(bg, w.ino)) // otherwise commits would also wait in the queue of ops
