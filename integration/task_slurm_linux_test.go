@@ -21,7 +21,8 @@ const runAsSlurm = `run() {
 	return $code
 }`
 
-var arraySummary = regexp.MustCompile(`(?m)^(\d+ of \d+ done|failed: |to repeat only the rest: ).*\n`)
+var arraySummary = regexp.MustCompile(
+	`(?m)^(\d+ of \d+ done|failed: |to repeat only the rest: |\d+ tasks? failed with .*(\n  .*)*).*\n`)
 
 func TestSlurmArraysRunAsInAShell(t *testing.T) {
 	harness.Parallel(t)
