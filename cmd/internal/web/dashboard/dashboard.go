@@ -22,6 +22,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/web/filepage"
+	"dfs/cmd/internal/web/once"
 	"dfs/net/fault"
 )
 
@@ -60,6 +61,7 @@ var ErrNoMount = fault.New("dashboard", fault.NotExist, "the drive is not mounte
 type Server struct {
 	opts         Options
 	logins       *loginStore
+	results      once.Store
 	feeds        *feedCache
 	commandSlots chan struct{} // one token for each command that may run at once
 	filePage     *filepage.Handler
@@ -93,17 +95,17 @@ func New(opts Options) *Server {
 	mux.Handle("POST /text", s.requireSession(handleText))
 
 	if opts.Mount != nil {
-		mux.Handle("POST /run", s.requireSession(s.handleRun))
+		mux.Handle("POST /run", s.oncePerSession(s.handleRun))
 		mux.Handle("GET /live", s.requireSession(s.feeds.serve))
 		mux.Handle("GET /follow", s.requireSession(s.handleFollow))
 		mux.Handle("GET /output/{task}", s.requireSession(s.handleOutput))
 		for _, pattern := range filepage.Patterns() {
-			mux.Handle(pattern, s.requireSession(s.handleBrowse))
+			mux.Handle(pattern, s.oncePerSession(s.handleBrowse))
 		}
-		mux.Handle("POST /move/{path...}", s.requireSession(s.handleMove))
-		mux.Handle("DELETE /file/{path...}", s.requireSession(s.handleRemove))
+		mux.Handle("POST /move/{path...}", s.oncePerSession(s.handleMove))
+		mux.Handle("DELETE /file/{path...}", s.oncePerSession(s.handleRemove))
 		mux.Handle("PUT /file/{path...}", s.requireSession(s.handleUpload))
-		mux.Handle("POST /folder/{path...}", s.requireSession(s.handleMakeFolder))
+		mux.Handle("POST /folder/{path...}", s.oncePerSession(s.handleMakeFolder))
 		mux.Handle("GET /whole/{path...}", s.withFiles(handleGetFile))
 		mux.Handle("PUT /whole/{path...}", s.withFiles(s.handlePutFile))
 		mux.Handle("POST /drop/{name}", s.withFiles(s.handleDrop))

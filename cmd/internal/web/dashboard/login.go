@@ -7,6 +7,7 @@ import (
 	"html/template"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -203,5 +204,17 @@ func (s *Server) requireSession(next http.HandlerFunc) http.Handler {
 					"to the address that it prints.",
 			})
 		}
+	})
+}
+
+// oncePerSession is requireSession for a route that makes changes. A repeated change gets the first result.
+func (s *Server) oncePerSession(next http.HandlerFunc) http.Handler {
+	return s.requireSession(func(w http.ResponseWriter, r *http.Request) {
+		session, err := r.Cookie(cookieName(r))
+		if err != nil {
+			http.Error(w, "you are not logged in", http.StatusUnauthorized)
+			return
+		}
+		s.results.Serve(w, r, strings.Clone(session.Value), next) // a substring would keep the whole header
 	})
 }

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"dfs/cmd/internal/web/filepage"
+	"dfs/cmd/internal/web/once"
 	"dfs/cmd/internal/web/webdav/access"
 	"dfs/net/clock"
 	"dfs/net/fault"
@@ -63,6 +64,7 @@ type Server struct {
 	noPropertyCache propertyNegativeCache
 	uploadQuotas    uploadLinkQuotas
 	uploads         uploadTable
+	results         once.Store
 	pageHandler     *filepage.Handler
 }
 
@@ -195,9 +197,30 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
+	// Other visitors can only read or upload, so they get no memory for results.
+	if once.HasID(r) && q.canWrite() {
+		q.answerOnce()
+		return
+	}
+	q.answer()
+}
+
+// answerOnce is answer for a change with an ID. A repeated change gets the first result.
+func (q *request) answerOnce() {
+	login := q.credential.Name + "/" + q.credential.Hash // a later login of the same name has another hash
+	q.results.Serve(q.w, q.r, login, func(w http.ResponseWriter, r *http.Request) {
+		first := *q
+		first.w = &deadlineWriter{ResponseWriter: w}
+		first.r = r
+		first.answer()
+	})
+}
+
+// answer serves an identified visitor, and sends the error if that fails.
+func (q *request) answer() {
 	switch err := q.serve(); {
 	case err == nil:
-	case r.Method == http.MethodPut || r.Method == http.MethodPatch:
+	case q.r.Method == http.MethodPut || q.r.Method == http.MethodPatch:
 		q.refuseUpload(err)
 	default:
 		q.fail(err)

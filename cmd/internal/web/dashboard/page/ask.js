@@ -3,6 +3,7 @@
 import { h, draw } from './dom.js'
 import { confirmed, inTurn } from './busy.js'
 import { parse } from './exact.js'
+import { newChangeId } from './host.js'
 
 /**
  * server describes the dfsctl that serves the page. It is filled in before the first view opens.
@@ -17,10 +18,10 @@ export const quoted = args =>
   args.map(a => (/^[\w@%+=:,./-]+$/.test(a) ? a : "'" + a.replaceAll("'", "'\\''") + "'")).join(' ')
 export const shell = args => quoted(['dfsctl', ...args])
 
-async function post(path, body) {
+async function post(path, body, headers = {}) {
   const r = await fetch(path, {
     method: 'POST',
-    headers: { 'Content-Type': 'application/json' },
+    headers: { 'Content-Type': 'application/json', ...headers },
     body: JSON.stringify(body)
   }).catch(() => {
     throw Object.assign(new Error('dfsctl does not answer. Start it again where it ran.'), { unanswered: true })
@@ -31,10 +32,10 @@ async function post(path, body) {
 }
 
 // run runs a command and returns its answer; with --json also the document. A file, written as in a link, stands
-// for {} at the start of an argument.
-/** @type {(args: string[], options?: { input?: string, file?: string }) => Promise<any>} */
-export async function run(args, { input = '', file } = {}) {
-  const a = await post('run', { args, in: input, file })
+// for {} at the start of an argument. If changes is set, the command runs once even if the browser repeats the request.
+/** @type {(args: string[], options?: { input?: string, file?: string, changes?: boolean }) => Promise<any>} */
+export async function run(args, { input = '', file, changes } = {}) {
+  const a = await post('run', { args, in: input, file }, changes ? newChangeId() : {})
   if (a.out.startsWith('{')) {
     try {
       a.doc = parse(a.out)
@@ -191,7 +192,7 @@ export async function does(args, { file, full, input, then, sure } = {}) {
   const text = pipe + shell(args.map(a => (a.startsWith('{}') && full ? full + a.slice(2) : a)))
   if (sure && !confirmed(sure + '\n\n' + text)) return
   said(text)
-  const answer = await runInTurn(args, { file, input })
+  const answer = await runInTurn(args, { file, input, changes: true })
   said(text, answer)
   if (!answer.code && then) then(answer)
   return answer

@@ -59,7 +59,7 @@ const facts = p =>
 const invite = ['token', 'create', '--uses', '1']
 
 async function makeToken(redraw) {
-  const a = await run([...invite, '--json']).catch(err => ({ code: 1, err: err.message }))
+  const a = await run([...invite, '--json'], { changes: true }).catch(err => ({ code: 1, err: err.message }))
   if (a.doc && !a.code) token = a.doc.token
   else said(shell(invite), a)
   redraw()

@@ -145,27 +145,20 @@ export const askAboutTaken = old =>
     })
   })
 
-// sendMove moves an entry. After a lost reply a browser may repeat the request unasked, which then finds no source.
-async function sendMove(e, to, tag) {
-  const a = await host.move(e.path, to, tag)
-  if (a.status !== 404) return settled(a, async () => !(await lookUp(e.path)) && !!(await lookUp(to)))
-  const there = await lookUp(to).catch(() => null)
-  return there && ['kind', 'size', 'time'].every(field => there[field] === e[field]) ? { ok: true } : a
-}
-
 async function moveOne(e, to) {
   if (to === e.path) return { ok: true, to }
   if ([...uploadFolders.values()].some(paths => paths.some(path => isWithin(path, e)))) {
     return { wrong: 'an upload into it is still running, so it stays. Wait for the upload, or stop it.' }
   }
 
-  const a = await sendMove(e, to)
+  const isMoved = async () => !(await lookUp(e.path)) && !!(await lookUp(to))
+  const a = await settled(await host.move(e.path, to), isMoved)
   if (!a.taken) return { ...a, to }
   const { tag } = await host.versionOf(to)
   const old = await entryOf(to).catch(() => {})
   if (e.dir || old?.dir) return { wrong: 'the name is taken, and folders are neither replaced nor merged' }
   if (!old || !(await replaces(old))) return { wrong: 'the name is taken, so nothing has changed' }
-  return { ...(await sendMove(e, to, tag)), to }
+  return { ...(await settled(await host.move(e.path, to, tag), isMoved)), to }
 }
 
 // acceptsBrokenLinks asks before a move that stops some of the user's links from working.

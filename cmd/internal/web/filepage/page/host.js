@@ -21,12 +21,23 @@ export const outcomeUnknown = 'The connection broke, so it is not known whether 
 // unanswered describes a request without a reply. The server may have made a change all the same.
 const unanswered = (method = 'GET') => (['GET', 'HEAD'].includes(method) ? lost : outcomeUnknown)
 
+// newChangeId returns the header that lets the server make a change once, even if the browser repeats the request.
+// Pages without encryption have no crypto.randomUUID.
+export const newChangeId = () => ({ 'Idempotency-Key': crypto.getRandomValues(new Uint32Array(4)).join('-') })
+
+// withChangeId adds a new ID to the headers of a change. Reads and uploads get none.
+const withChangeId = ({ method, body, headers }) =>
+  ['POST', 'DELETE', 'MKCOL', 'MOVE'].includes(method) && !(body instanceof File)
+    ? { ...headers, ...newChangeId() }
+    : headers
+
 // uploadFolders has, for each upload of this page that runs or waits, the paths of the folders that it fills.
 export const uploadFolders = new Map()
 
 // get returns a document of the server, or fails with the server's words.
-export async function get(route, options) {
-  const r = await fetch(address(route), options).catch(() => Promise.reject(new Error(unanswered(options?.method))))
+export async function get(route, options = {}) {
+  const request = { ...options, headers: withChangeId(options) }
+  const r = await fetch(address(route), request).catch(() => Promise.reject(new Error(unanswered(options.method))))
   if (r.ok) return r.json()
   host.refused()
   throw Object.assign(new Error((await r.text()).trim()), { status: r.status })
@@ -57,7 +68,7 @@ export const send = (method, url, taken, { headers = {}, body, progress, signal 
     }
     signal?.addEventListener('abort', abort)
     r.open(method, url)
-    for (const [name, value] of Object.entries(headers)) r.setRequestHeader(name, value)
+    for (const [name, value] of Object.entries(withChangeId({ method, body, headers }))) r.setRequestHeader(name, value)
     if (body instanceof File) r.setRequestHeader('X-OC-Mtime', Math.floor(body.lastModified / 1000))
     r.send(body)
   })
