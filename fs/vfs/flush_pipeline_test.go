@@ -149,3 +149,28 @@ func TestHeaderIsFlushedDuringAStream(t *testing.T) {
 		must(t, d.FS.Fsync(bg, w.handle))
 	})
 }
+
+// Streams refill the buffers as soon as there is room, so a small file would wait for a whole stream's flush.
+func TestSeveralStreamsLeaveRoomForOtherFiles(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		d := fstest.NewDrive(t, vfs.Options{})
+		allowSyncs := holdSyncs(d)
+		first := newLargeWrite(t, d, d.Blocks)
+		second := &largeWrite{T: t, drive: d, done: make(chan error, 1)}
+		second.ino, second.handle = createFile(t, d.FS, "second")
+		must(t, d.FS.AnswerRecall(bg, second.ino))
+
+		first.start(0, 40)
+		second.start(0, 40)
+		if got := d.FS.DirtyBytes(); got > 56<<20 {
+			t.Errorf("got %d buffered bytes, want at most 56 MiB", got)
+		}
+
+		allowSyncs()
+		must(t, <-first.done)
+		must(t, <-second.done)
+		must(t, d.FS.Fsync(bg, second.handle))
+		first.requireDurable()
+		second.requireDurable()
+	})
+}

@@ -121,7 +121,7 @@ type Options struct {
 	Describe func(thread uint32) procstat.Process // default procstat.Describe
 
 	DirtyBytes int64 // limit on the buffers of all files; default 64 MiB
-	FileBytes  int64 // limit on the buffer of one file; default half of DirtyBytes
+	FileBytes  int64 // limit on the buffer of one file, without its placed windows; default half of DirtyBytes
 	AheadBytes int64 // read-ahead cache; default 64 MiB
 	PageBytes  int   // page size of this machine's kernel, a power of two; default os.Getpagesize
 	CloneMin   int64 // a copy of this size or more shares the source's blocks; default 1 MiB

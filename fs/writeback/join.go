@@ -50,12 +50,12 @@ type BufferLimits struct {
 }
 
 // Fits reports whether the buffers have room for a write of the given cost. The link would be idle while placed windows
-// are synced and committed. So they do not count against the file's limit, as long as an eighth of the mount's buffers
-// stays free for other files.
+// are synced and committed. So they do not count against the file's limit. In return, a stream leaves an eighth of the
+// mount's buffers to other files.
 func (f *File) Fits(cost int64, limits BufferLimits) bool {
 	fileUsed := f.Cost() + cost
 	mountUsed := limits.MountUsed + cost
-	if fileUsed <= limits.File {
+	if fileUsed <= limits.File && f.StreamingFlush() == nil {
 		return mountUsed <= limits.Mount
 	}
 
