@@ -21,9 +21,10 @@ var (
 	replyReusedID       = errorReply(http.StatusUnprocessableEntity, "another request has used this "+Header)
 	replyBusy           = errorReply(http.StatusTooManyRequests, "too many changes are running; try again later")
 
-	replyUnknown = errorReply(http.StatusInternalServerError,
+	// The pages take this status for a lost reply, and not for a failure of the change.
+	replyUnknown = errorReply(http.StatusBadGateway,
 		"The connection broke, so it is not known whether this was done.")
-	replyNotKept = errorReply(http.StatusInternalServerError,
+	replyNotKept = errorReply(http.StatusBadGateway,
 		"The connection broke. This has run once, but its result was too long to keep.")
 )
 

@@ -27,7 +27,7 @@ async function post(path, body, headers = {}) {
     throw Object.assign(new Error('dfsctl does not answer. Start it again where it ran.'), { unanswered: true })
   })
   if (r.status === 401) location.reload()
-  if (!r.ok) throw new Error((await r.text()).trim())
+  if (!r.ok) throw Object.assign(new Error((await r.text()).trim()), { unanswered: r.status === 502 })
   return r.json()
 }
 
