@@ -44,7 +44,7 @@ func checkPageFileChanges(t *testing.T, b *browser.Browser, p *harness.Peer) {
 		b.Wait(label+" in "+within, "(x => x && !x.click())("+button+")")
 	}
 	selectFile := func(name string) {
-		b.Eval(fmt.Sprintf(`document.querySelector('[aria-label="choose %s"]').click()`, name), nil)
+		b.Eval(fmt.Sprintf(`document.querySelector('[aria-label="select %s"]').click()`, name), nil)
 		b.AwaitFrame()
 	}
 	awaitDialog := func(text string) {
@@ -113,8 +113,8 @@ func checkPageFileChanges(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	selectFile("trip")
 	click(".tools", "Delete")
 	awaitDialog("The trash does not keep all of this")
-	saveScreenshots(b, "delete-for-good")
-	click("dialog", "Delete for good")
+	saveScreenshots(b, "delete-permanently")
+	click("dialog", "Delete permanently")
 	awaitListing("IMG_2.jpg, way out")
 	if _, err := os.Lstat(p.Path("album", "trip")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the deleted folder: %v", err)

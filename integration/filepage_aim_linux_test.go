@@ -49,7 +49,7 @@ func TestFilePageDropsSecondHalfOfDoubleTap(t *testing.T) {
 		f.Eval(`import('/.dfs-page/busy.js').then(({ confirmed }) => {
 			const secondTap = ['mousedown', 'click'].map(type => new MouseEvent(type, { detail: 1, bubbles: true }))
 			window.confirm = () => { for (const end = performance.now() + 200; performance.now() < end; ); }
-			confirmed?.('Go on?')
+			confirmed?.('Continue?')
 			secondTap.forEach(event => document.querySelector('h1').dispatchEvent(event))
 		})`, nil)
 	})
@@ -82,7 +82,7 @@ func (f filePage) checkRetentionOfNewFile() {
 
 	f.writeFile("Folder/a", "text")
 	f.login("")
-	f.click(".names", "choose Folder")
+	f.click(".names", "select Folder")
 	f.click(".tools", "Delete")
 	f.awaitText("The trash keeps it for 7 days.")
 	f.awaitText("10 minutes for anything under 1 minute old")
@@ -107,12 +107,12 @@ func (f filePage) checkLostReplies() {
 	f.writeFile("Lost/a", "text")
 	f.login("Lost/")
 
-	f.click(".names", "choose a")
+	f.click(".names", "select a")
 	f.loseReply("*/Lost/a?any-spelling", func() { f.renameMarked("b") })
 	f.awaitNotice("Renamed a.")
 	f.wantContent("Lost/b", "text")
 
-	f.click(".names", "choose b")
+	f.click(".names", "select b")
 	f.Block("*/Lost/b?any-spelling")
 	f.renameMarked("c")
 	f.awaitNotice("this is not done so far")
@@ -134,9 +134,9 @@ func (f filePage) checkRenameOfSharedFolder() {
 
 	f.login("Shared/")
 	f.Eval("window.confirm = text => !(window.asked = text)", nil)
-	f.click(".names", "choose Party")
+	f.click(".names", "select Party")
 	f.renameMarked("Feast")
-	f.Wait("the warning", "window.asked?.includes('1 shared link to Party will stop working')")
+	f.Wait("the warning", "window.asked?.includes('1 share link to Party will stop working')")
 	f.wantContent("Shared/Party/a", "text")
 
 	must(f.t, os.RemoveAll(f.peer.Path("home", "Shared", "Party")))
@@ -161,7 +161,7 @@ func (f filePage) checkRenameDuringUpload() {
 	f.Eval("location.hash = '#/files/'", nil)
 	f.click(".names", "Uploads")
 
-	f.click(".names", "choose Trip")
+	f.click(".names", "select Trip")
 	f.renameMarked("Rome")
 	f.awaitNotice("an upload into it is still running")
 

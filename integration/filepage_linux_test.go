@@ -161,7 +161,7 @@ func (f filePage) checkUploads() {
 	must(f.t, os.WriteFile(localDir+"/"+oddName, []byte("second"), 0o644))
 	f.Drop("[data-key=list]", localDir)
 	f.click("dialog", "Skip")
-	f.awaitNotice("Left out: 2 files")
+	f.awaitNotice("Skipped 2 files")
 	f.wantContent("Trip/"+oddName, "first")
 
 	f.click(".names", "Trip")
@@ -207,7 +207,7 @@ func (f filePage) checkChanges() {
 	f.click("dialog", "Create")
 	f.awaitListing("Letters", "Taxes", scan10, scan2)
 
-	f.click(".names", "choose "+scan2)
+	f.click(".names", "select "+scan2)
 	saveScreenshots(f.Browser, "page-list")
 	for _, rename := range [][2]string{{"Taxes", "neither replaced nor merged"}, {scan10, "Renamed"}} {
 		f.click(".tools", "Rename")
@@ -219,7 +219,7 @@ func (f filePage) checkChanges() {
 	f.awaitListing("Letters", "Taxes", scan10)
 	f.wantContent("Papers/"+scan10, "two")
 
-	f.click(".names", "choose Taxes")
+	f.click(".names", "select Taxes")
 	f.click(".tools", "Delete")
 	f.click("dialog", "Delete")
 	f.awaitListing("Letters", scan10)
@@ -379,7 +379,7 @@ func (f filePage) makeLink(within string, upload bool) (link string) {
 		f.Eval("document.querySelectorAll('dialog [type=radio]')[1].click()", nil)
 		saveScreenshots(f.Browser, "page-share")
 	}
-	f.click("dialog", "Make a link")
+	f.click("dialog", "Create link")
 	f.Wait("the link", "document.getElementById('address')")
 	f.Eval("document.getElementById('address').value", &link)
 	if upload {
@@ -396,7 +396,7 @@ func (f filePage) checkLinks() {
 
 	f.login("Party/")
 	folderLink, uploadLink := f.makeLink(".seek", false), f.makeLink(".seek", true)
-	f.click(".tiles", "choose cake.jpg")
+	f.click(".tiles", "select cake.jpg")
 	fileLink := f.makeLink(".tools", false)
 
 	f.visit(folderLink)
@@ -422,7 +422,7 @@ func (f filePage) checkLinks() {
 	harness.Shell(f.t, f.peer.Path("home", "Party"), "grep -q 'me too' guests?*.txt")
 
 	f.login("Party/")
-	f.click(".tiles", "choose cake.jpg")
+	f.click(".tiles", "select cake.jpg")
 	f.click(".tools", "Share")
 	f.click("dialog", "Remove")
 	f.Wait("no link", "!document.querySelector('dialog table')")

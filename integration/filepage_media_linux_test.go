@@ -50,7 +50,7 @@ func TestPasswordLinkShowsHEICAndVideoPreviews(t *testing.T) {
 	f.click(".seek", "Share")
 	f.fill(".password input", "grüne Wiese")
 	saveScreenshots(f.Browser, "page-share-password")
-	f.click("dialog", "Make a link")
+	f.click("dialog", "Create link")
 	f.Wait("the link", "document.querySelector('dialog table')?.textContent.includes('with a password')")
 	var link string
 	f.Eval("document.getElementById('address').value", &link)

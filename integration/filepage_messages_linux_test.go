@@ -118,8 +118,8 @@ func (f filePage) checkPartialMove() {
 		f.writeFile("Part/"+name, "text")
 	}
 	f.login("Part/")
-	f.click(".names", "choose a")
-	f.click(".names", "choose b")
+	f.click(".names", "select a")
+	f.click(".names", "select b")
 	f.click(".tools", "Move")
 	f.click("dialog", "into")
 	f.click("dialog", "Move here")
@@ -172,7 +172,7 @@ func (f filePage) checkOpenPagesOfDeadLinks() {
 	awaitEnd("works until")
 
 	f.login("Inbox/")
-	f.click(".names", "choose note.txt")
+	f.click(".names", "select note.txt")
 	link := f.makeLink(".tools", false)
 	f.visit(link)
 	awaitEnd("works until")

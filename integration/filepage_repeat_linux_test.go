@@ -88,12 +88,12 @@ func TestFilePageMakesRepeatedChangeOnce(t *testing.T) {
 	relay.dropReply("MKCOL /", func() { f.click("dialog", "Create") })
 	f.awaitNotice("Created Letters.")
 
-	f.click(".names", "choose a")
+	f.click(".names", "select a")
 	relay.dropReply("MOVE /", func() { f.renameMarked("b") })
 	f.awaitNotice("Renamed a.")
 	f.awaitListing("Letters", "b")
 
-	f.click(".names", "choose b")
+	f.click(".names", "select b")
 	f.click(".tools", "Delete")
 	relay.dropReply("DELETE /b", func() { f.click("dialog", "Delete") })
 	f.awaitNotice("Deleted b.")
@@ -109,7 +109,7 @@ func TestFilePageMakesRepeatedChangeOnce(t *testing.T) {
 func (f filePage) checkRepeatedLinkChanges(relay *replyDropper) {
 	f.login("Letters/")
 	f.click(".seek", "Share")
-	relay.dropReply("POST /.dfs-page/links/", func() { f.click("dialog", "Make a link") })
+	relay.dropReply("POST /.dfs-page/links/", func() { f.click("dialog", "Create link") })
 	f.Wait("the link", "document.getElementById('address')")
 	links := string(f.server.wantStatus(200, "GET", ".dfs-page/links/", nil))
 	if strings.Count(links, `"id"`) != 1 {
@@ -143,7 +143,7 @@ func TestDashboardMakesRepeatedChangeOnce(t *testing.T) {
 	}
 
 	f.Eval("location.hash = '#/files/'", nil)
-	f.click(".names", "choose letter")
+	f.click(".names", "select letter")
 	f.click(".tools", "Delete")
 	relay.dropReply("DELETE /file/", func() { f.click("dialog", "Delete") })
 	f.Wait("the deletion", succeededJS+".includes('rm ')")

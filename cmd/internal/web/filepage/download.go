@@ -19,13 +19,15 @@ import (
 	"dfs/net/fault"
 )
 
-// mediaTypes has the types that browsers show by themselves and that cannot carry scripts.
+// mediaTypes has the types that browsers show by themselves and that cannot run scripts in the page's origin. The
+// scripts of a PDF run only within the browser's viewer.
 var mediaTypes = map[string]string{
 	".jpg": "image/jpeg", ".jpeg": "image/jpeg", ".png": "image/png", ".gif": "image/gif", ".webp": "image/webp",
 	".bmp": "image/bmp", ".avif": "image/avif", ".heic": "image/heic", ".heif": "image/heif",
 	".mp4": "video/mp4", ".m4v": "video/mp4", ".mov": "video/quicktime", ".webm": "video/webm",
 	".mp3": "audio/mpeg", ".m4a": "audio/mp4", ".ogg": "audio/ogg", ".oga": "audio/ogg", ".opus": "audio/ogg",
 	".wav": "audio/wav", ".flac": "audio/flac",
+	".pdf": "application/pdf",
 }
 
 // textExtensions lists the extensions of text files that not every machine knows as such.

@@ -11,7 +11,6 @@ import (
 	"errors"
 	"io/fs"
 	"net/http"
-	"os"
 	"strings"
 	"syscall"
 
@@ -164,7 +163,7 @@ type BadRequestError string
 func (r BadRequestError) Error() string { return string(r) }
 
 // WriteError answers with the cause of err and a fitting status.
-func WriteError(w http.ResponseWriter, err error) { http.Error(w, errorText(err), statusOf(err)) }
+func WriteError(w http.ResponseWriter, err error) { http.Error(w, ErrorText(err), statusOf(err)) }
 
 func statusOf(err error) int {
 	switch _, refused := errors.AsType[BadRequestError](err); {
@@ -178,15 +177,4 @@ func statusOf(err error) int {
 		return http.StatusConflict
 	}
 	return http.StatusInternalServerError
-}
-
-// errorText returns the text of err without the paths of this machine.
-func errorText(err error) string {
-	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
-		return pathErr.Err.Error()
-	}
-	if linkErr, ok := errors.AsType[*os.LinkError](err); ok {
-		return linkErr.Err.Error()
-	}
-	return err.Error()
 }

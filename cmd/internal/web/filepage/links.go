@@ -17,6 +17,8 @@ type ShareLink struct {
 	Upload    bool      `json:"upload"`
 	Protected bool      `json:"protected"` // by a password
 	Paused    bool      `json:"paused"`    // its folder was moved or deleted
+
+	Covers bool `json:"covers,omitempty"` // in a list: it leads to the request's name, or to a folder above it
 }
 
 // LinkStore keeps the links of one login. The texts of its errors are shown to the user.
@@ -28,7 +30,8 @@ type LinkStore interface {
 	Remove(id string) error
 }
 
-// listLinks sends the links to the request's name and to the names below it.
+// listLinks sends the links to the request's name and to the names below it. With ?above it adds the links to the
+// folders above it, which have no path.
 func (pr *pageRequest) listLinks() error {
 	name, err := Resolve(pr.Root, pr.name)
 	if err != nil {
@@ -40,9 +43,13 @@ func (pr *pageRequest) listLinks() error {
 	}
 	links := []ShareLink{}
 	for _, l := range all {
+		_, l.Covers = relativeTo(l.Name, name)
 		if rest, ok := relativeTo(name, l.Name); ok {
 			l.Name = cli.Printable(rest)
 			l.Path = escapePath(path.Join(pr.name, rest))
+			links = append(links, l)
+		} else if l.Covers && pr.r.URL.Query().Has("above") {
+			l.Name = cli.Printable(l.Name)
 			links = append(links, l)
 		}
 	}

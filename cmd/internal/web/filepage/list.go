@@ -25,7 +25,7 @@ type dirEntry struct {
 	Dir    bool      `json:"dir"`              // also of a link to one
 	File   bool      `json:"file"`             // it can be downloaded; also of a link to such a file
 	Target string    `json:"target,omitempty"` // of a link
-	Shows  string    `json:"shows,omitempty"`  // how a browser can show it: image, video, audio, text
+	Shows  string    `json:"shows,omitempty"`  // how a browser can show it: image, video, audio, text, pdf
 	Size   int64     `json:"size"`
 	Time   time.Time `json:"time"`
 
@@ -80,7 +80,7 @@ func (s RequestAccessScope) describeEntry(parent *os.Root, name string) (entry d
 	}
 
 	if entry.File && !isAppleDouble(base) {
-		entry.Shows, _, _ = strings.Cut(s.inlineType(name), "/")
+		entry.Shows, _, _ = strings.Cut(strings.TrimPrefix(s.inlineType(name), "application/"), "/")
 	}
 	if entry.Shows != "" {
 		times := changeStamp(info)

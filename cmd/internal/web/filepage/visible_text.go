@@ -14,9 +14,9 @@ var absolutePath = regexp.MustCompile(`(^|[\s(])("/(?:[^"\\]|\\.)*"|/\S*[^\s:;,.
 // must learn nothing about the directories above its own.
 func (pr *pageRequest) visibleText(err error) string {
 	if pr.Dashboard || pr.location.scopeRoot == "" || pr.location.scopeRoot == "/" {
-		return errorText(err)
+		return ErrorText(err)
 	}
-	return pr.location.relativeText(errorText(err))
+	return pr.location.relativeText(ErrorText(err))
 }
 
 // relativeText makes the paths in a text relative to the scope, and replaces all other paths by an ellipsis.

@@ -178,7 +178,7 @@ func (s *zipStream) add(name string, listedAsFile bool) error {
 		err = s.addFile(name)
 	}
 	if err == errSpecial || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
-		fmt.Fprintf(&s.omittedList, "%s: %s\r\n", cli.Printable(s.pathOf(name)), errorText(err))
+		fmt.Fprintf(&s.omittedList, "%s: %s\r\n", cli.Printable(s.pathOf(name)), ErrorText(err))
 		err = nil
 	}
 	return cmp.Or(err, s.req.r.Context().Err())
@@ -222,7 +222,7 @@ func (s *zipStream) copyFile(name string, f *os.File, info fs.FileInfo) error {
 		err = io.ErrUnexpectedEOF // the file has shrunk, so the archive would have only a part of it
 	}
 	if err != nil {
-		return errors.New(errorText(err)) // without its kind, because a file that has begun cannot be left out
+		return errors.New(ErrorText(err)) // without its kind, because a file that has begun cannot be left out
 	}
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"net/http"
-	"os"
 	"syscall"
 
 	"dfs/cmd/internal/web/filepage"
@@ -39,7 +38,7 @@ func isMissing(err error) bool {
 // escapesRoot reports whether err comes from a symbolic link that leads out of the root, or in a circle. Package os
 // does not export the first of these errors.
 func escapesRoot(err error) bool {
-	return err != nil && (oserr.Is(err, syscall.ELOOP) || errorText(err) == "path escapes from parent")
+	return err != nil && (oserr.Is(err, syscall.ELOOP) || filepage.ErrorText(err) == "path escapes from parent")
 }
 
 // asMissingParent turns the error of a missing name into that of a missing folder above it.
@@ -48,17 +47,6 @@ func asMissingParent(err error) error {
 		return errNoParent
 	}
 	return err
-}
-
-// errorText returns the text of err without the paths of this machine.
-func errorText(err error) string {
-	if e, ok := errors.AsType[*fs.PathError](err); ok {
-		return errorText(e.Err)
-	}
-	if e, ok := errors.AsType[*os.LinkError](err); ok {
-		return errorText(e.Err)
-	}
-	return err.Error()
 }
 
 func statusOf(err error) int {
@@ -104,5 +92,5 @@ func (q *request) fail(err error) {
 		q.w.Header().Set("Retry-After", "5")
 	}
 
-	filepage.Refuse(q.w, q.r, status, errorText(err))
+	filepage.Refuse(q.w, q.r, status, filepage.ErrorText(err))
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"dfs/cmd/internal/web/filepage"
 	"dfs/cmd/internal/web/webdav/access"
 	"dfs/net/cluster"
 )
@@ -44,7 +45,7 @@ func (q *request) newStagedName(name string) (staged string, cleanup func(), err
 	if err != nil {
 		cleanup()
 		return "", nil, statusError{http.StatusInternalServerError,
-			"cannot write to the state directory: " + errorText(err)}
+			"cannot write to the state directory: " + filepage.ErrorText(err)}
 	}
 	return staged, cleanup, nil
 }

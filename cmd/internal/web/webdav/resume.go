@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"dfs/cmd/internal/web/filepage"
 	"dfs/cmd/internal/web/webdav/access"
 	"dfs/net/clock"
 	"dfs/net/drafts"
@@ -191,7 +192,7 @@ func (q *request) finishUpload(u *resumableUpload) error {
 
 	if err != nil && statusOf(err) == http.StatusServiceUnavailable { // a repetition could store the file twice
 		err = statusError{http.StatusInternalServerError,
-			"it is not known whether the file was stored: " + errorText(err)}
+			"it is not known whether the file was stored: " + filepage.ErrorText(err)}
 	}
 	u.end(err)
 	return err

@@ -144,7 +144,8 @@ func (q *request) runInRoot(root *os.Root, handle func(*request) error) error {
 
 // errRootUnavailable is not 404, which would tell programs that synchronise to delete their files.
 func errRootUnavailable(err error) error {
-	return statusError{http.StatusServiceUnavailable, "the served directory cannot be opened: " + errorText(err)}
+	return statusError{http.StatusServiceUnavailable,
+		"the served directory cannot be opened: " + filepage.ErrorText(err)}
 }
 
 // withRootAs opens a folder below servedRoot as an account, and calls use as that account. It follows no symbolic link,

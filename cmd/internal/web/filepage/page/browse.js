@@ -193,7 +193,7 @@ function downloadAll(entries) {
   if (entries.length === list.entries.length && !list.more && !find) return download('Download', 'zip/' + dir)
   const only = entries.map(e => 'only=' + within(e.path).join('/').replace(/[+&;]/g, encodeURIComponent)).join('&')
   if (only.length < 15000) return download('Download', `zip/${dir}?${only}`) // servers limit addresses
-  const tooMany = 'These are too many names. Choose fewer, or download the whole folder.'
+  const tooMany = 'Too many items are selected. Select fewer, or download the whole folder.'
   return button('Download', () => dialog(buttons => [question(tooMany), buttons()]))
 }
 
@@ -211,11 +211,11 @@ const deadEnd = 'It leads to no file here. This page follows only relative links
 
 // about says what the chosen entry is.
 function about(e) {
-  if (e === null) return h('p', { class: 'faint' }, one.err || 'Nothing has this name any more.')
+  if (e === null) return h('p', { class: 'faint' }, one.err || 'This file no longer exists.')
   if (!e) return h('p', { class: 'faint' }, 'One moment …')
-  if (e.kind === 'file') return h('p', { class: 'small faint' }, `${bytes(e.size)}, written ${clock(e.time)}`)
+  if (e.kind === 'file') return h('p', { class: 'small faint' }, `${bytes(e.size)}, modified ${clock(e.time)}`)
   if (e.kind === 'dir') return h('p', null, h('a', { href: link(e.path) }, 'A folder'))
-  if (e.kind !== 'link') return h('p', { class: 'faint' }, 'A pipe, a socket or a device. It has no bytes to download.')
+  if (e.kind !== 'link') return h('p', { class: 'faint' }, 'A pipe, a socket or a device. It cannot be downloaded.')
   return [
     h('p', null, 'A symbolic link', e.target && [' to ', h('code', null, e.target)]),
     !e.file && !e.dir && h('p', { class: 'small faint' }, deadEnd)
@@ -232,11 +232,11 @@ const panel = (title, ...content) =>
 
 function side() {
   if (mode === 'earlier') {
-    return panel('Get files back', trash(removed, changed, refresh), snapshots(earlier, dir, changed, refresh))
+    return panel('Restore files', trash(removed, changed, refresh), snapshots(earlier, dir, changed, refresh))
   }
   if (mode !== 'file') return host.aboutFolder?.(list)
   const e = shown()
-  const text = { href: address(`file/${chosen}?show`), target: '_blank', rel: 'noopener' }
+  const inNewTab = { href: address(`file/${chosen}?show`), target: '_blank', rel: 'noopener' }
   return panel(
     e?.name ?? readable(last(chosen)),
     about(e),
@@ -244,7 +244,7 @@ function side() {
       h(
         'div',
         { class: 'row' },
-        e.shows && h('a', { class: 'button', ...(isMedia(e) ? { href: hrefOf(e) } : text) }, 'Open'),
+        e.shows && h('a', { class: 'button', ...(isMedia(e) ? { href: hrefOf(e) } : inNewTab) }, 'Open'),
         actions([e])
       ),
     e === null && earlier.doc?.total > 0 && versions(earlier, chosen, changed, refresh),
@@ -267,7 +267,7 @@ const row = e =>
   h(
     'tr',
     { 'data-key': e.path, class: (e.path === chosen || marked.has(e.path)) && 'here' },
-    h('td', { onclick: (event, at) => event.target === at && at.firstChild.click() }, box([e], 'choose ' + e.name)),
+    h('td', { onclick: (event, at) => event.target === at && at.firstChild.click() }, box([e], 'select ' + e.name)),
     h(
       'td',
       { class: 'long name' },
@@ -283,7 +283,7 @@ const row = e =>
     h('td', { class: 'when' }, moment(e.time))
   )
 
-// While some are chosen, a tap on a photo chooses it too.
+// While some are selected, a tap on a photo selects it too.
 function tapped(event, at) {
   if (!document.querySelector('.choosing')) return
   event.preventDefault()
@@ -302,7 +302,7 @@ const tile = e =>
       thumbnail(e),
       e.shows === 'video' && h('i', { class: 'plays' })
     ),
-    h('label', null, box([e], 'choose ' + e.name))
+    h('label', null, box([e], 'select ' + e.name))
   )
 
 const orders = { name: 'By name', newest: 'Newest first', oldest: 'Oldest first', largest: 'Largest first' }
@@ -326,8 +326,10 @@ function entries() {
       h(
         'label',
         null,
-        box(list.entries, 'choose all that are shown'),
-        some.length ? `${some.length.toLocaleString()} chosen` : count(list.more ? list.total : list.entries.length, 'item')
+        box(list.entries, 'select all'),
+        some.length
+          ? `${some.length.toLocaleString()} selected`
+          : count(list.more ? list.total : list.entries.length, 'item')
       ),
       some.length
         ? [h('div', { class: 'row choosing' }, actions(some)), button('Done', set(() => marked.clear()))]
@@ -361,7 +363,7 @@ const limits = ({ stopped, unread }) => [
 
 function nothing() {
   if (!find) return host.writes ? 'Nothing is here yet. Drop files, or use Upload.' : 'This folder is empty.'
-  return list.stopped ? 'None of the names that were read has this in it.' : 'Nothing has this in its name.'
+  return list.stopped ? 'No results so far.' : 'No results.'
 }
 
 const nameOf = path => readable(last(path)) || host.title

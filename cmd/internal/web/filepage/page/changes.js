@@ -5,17 +5,15 @@
 import { h, bytes, clock, count } from './dom.js'
 import { confirmed } from './busy.js'
 import { entryOf, get, host, outcomeUnknown, uploadFolders } from './host.js'
+import { firstNames, isWithin, ofAnyMove, ofAnyRename, ofDeleting, ofMoving, ofReplacing } from './link-effects.js'
 import { dialog, question } from './parts.js'
 import { joined, last, parent, readable } from './paths.js'
 import { passes, pause, watched } from './retry.js'
 
 const called = entries => (entries.length === 1 ? entries[0].name : count(entries.length, 'item'))
-const firstNames = entries => entries.slice(0, 5).map(e => e.name).join(', ') + (entries.length > 5 ? ', …' : '')
 
 // outermost leaves out the entries that are inside of another one.
 const outermost = entries => entries.filter(e => !entries.some(o => e.path.startsWith(o.path + '/')))
-
-const isWithin = (path, e) => (path + '/').startsWith(e.path + '/')
 
 const mostLooks = 4
 
@@ -99,6 +97,11 @@ async function fate(entries) {
   const isBriefer = lasts(rules.keep_young) < lasts(keeps[0])
   const young = isBriefer ? entries.filter(e => e.young) : []
   const unless = `Less if space gets short${isBriefer ? `, and ${brief} for anything under ${age} old` : ''}.`
+  if (!host.history) {
+    const text = `This login cannot open the trash, so you cannot restore ${it} yourself.`
+    const unless = `The server's administrator has up to ${young.length ? brief : usual} to restore ${it}.`
+    return { safe: true, text, unless }
+  }
   if (young.length === 0) return { safe: true, text: `The trash keeps ${it} for ${usual}.`, unless }
 
   const warning = `The trash may keep ${called(young)} for only ${brief}, as it does with new files.`
@@ -107,29 +110,32 @@ async function fate(entries) {
 }
 
 async function replaces(old) {
-  const { text, unless = '' } = await fate([old])
-  return confirmed(`${old.name} is there already. Replace it?\n\n${text} ${unless}`)
+  const [{ text, unless = '' }, links] = await Promise.all([fate([old]), ofReplacing([old])])
+  return confirmed(`${old.name} already exists. Replace it?\n\n${links.text}\n\n${text} ${unless}`)
 }
+
+const aboutLinks = links => links && h('p', { class: links.own ? 'warn long' : 'small faint' }, links.text)
 
 // askAboutTaken asks what becomes of uploads whose names these files have. It resolves to both, replace, or nothing.
 export const askAboutTaken = old =>
   new Promise(done => {
-    let end
+    let end, links
     const one = old.length === 1
     const choice = (label, value, props) =>
       h('button', { type: 'button', onclick: () => [done(value), close()], ...props }, label)
     const { box, redraw, close } = dialog(() => [
-      question(one ? `${old[0].name} is there already` : `${count(old.length, 'name')} are there already`),
-      h('p', { class: 'faint long' }, one ? `${bytes(old[0].size)}, written ${clock(old[0].time)}` : firstNames(old)),
+      question(one ? `${old[0].name} already exists` : `${count(old.length, 'file')} already exist`),
+      h('p', { class: 'faint long' }, one ? `${bytes(old[0].size)}, modified ${clock(old[0].time)}` : firstNames(old)),
       h('p', null, h('b', null, 'Keep both'), ` adds a number to ${one ? 'the' : 'each'} new name.`),
       h(
         'p',
         { class: end && !end.safe && 'bad' },
         h('b', null, 'Replace'),
         ` removes the old ${one ? 'file' : 'files'}. `,
-        end?.text ?? 'Asking the trash …'
+        end?.text ?? 'Checking the trash …'
       ),
       end?.unless && h('p', { class: 'small faint' }, end.unless),
+      aboutLinks(links),
       h(
         'div',
         { class: 'row buttons' },
@@ -139,8 +145,9 @@ export const askAboutTaken = old =>
       )
     ])
     box.addEventListener('close', () => done())
-    fate(old).then(known => {
-      end = known
+    Promise.all([fate(old), ofReplacing(old)]).then(known => {
+      end = known[0]
+      links = known[1]
       redraw()
     })
   })
@@ -161,23 +168,11 @@ async function moveOne(e, to) {
   return { ...(await settled(await host.move(e.path, to, tag), isMoved)), to }
 }
 
-// acceptsBrokenLinks asks before a move that stops some of the user's links from working.
-async function acceptsBrokenLinks(entries) {
-  if (!host.shares) return true
-  const links = new Map()
-  try {
-    for (const dir of new Set(entries.map(e => parent(e.path)))) {
-      for (const l of await get('links/' + dir)) links.set(l.id, l)
-    }
-  } catch (err) {
-    return confirmed(`It is not known whether this breaks a shared link: ${err.message}\n\nGo on?`)
-  }
-
-  const working = [...links.values()].filter(l => !l.paused)
-  const shared = entries.filter(e => working.some(l => isWithin(l.path, e)))
-  const broken = working.filter(l => shared.some(e => isWithin(l.path, e)))
-  if (broken.length === 0) return true
-  return confirmed(`${count(broken.length, 'shared link')} to ${firstNames(shared)} will stop working. Go on?`)
+// acceptsEffects asks before a move that changes what the user's own links show.
+async function acceptsEffects(entries, into, pathOf) {
+  const unknown = err => [`Your share links could not be checked: ${err.message}`]
+  const effects = await ofMoving(entries, into, pathOf).catch(unknown)
+  return effects.length === 0 || confirmed([...effects, 'Continue?'].join('\n\n'))
 }
 
 function faultOf(name) {
@@ -187,7 +182,7 @@ function faultOf(name) {
 }
 
 // askName passes a new name to take, without the spaces around it, which phones add. It returns the field.
-function askName(title, label, old, take) {
+function askName(title, label, old, take, warning) {
   const check = (_, field) => field.setCustomValidity(faultOf(field.value.trim()))
   const submit = form => {
     const typed = form.elements.to.value
@@ -197,6 +192,7 @@ function askName(title, label, old, take) {
     buttons => [
       question(title),
       h('input', { name: 'to', value: old, required: true, 'aria-label': 'new name', oninput: check }),
+      warning && h('p', { class: 'small faint' }, warning),
       buttons(label)
     ],
     submit
@@ -213,11 +209,12 @@ export const makeFolder = (dir, then) =>
 
 export function rename(e, then) {
   const old = readable(last(e.path))
-  const field = askName('Rename ' + e.name, 'Rename', old, async name => {
-    if (!(await acceptsBrokenLinks([e]))) return
+  const take = async name => {
     const to = joined(parent(e.path), encodeURIComponent(name))
+    if (!(await acceptsEffects([e], parent(e.path), () => to))) return
     each([e], ['Renaming', 'Renamed'], ['mv', '-iT', host.onDisk(e.path), host.onDisk(to)], then, () => moveOne(e, to))
-  })
+  }
+  const field = askName('Rename ' + e.name, 'Rename', old, take, ofAnyRename)
   const dot = e.kind === 'dir' ? -1 : old.lastIndexOf('.')
   field.setSelectionRange(0, dot > 0 ? dot : old.length)
 }
@@ -256,14 +253,16 @@ export function move(chosen, from, then) {
         folders?.map(e => way(e.name, e.path)),
         more && way('Show more', into, more),
         wrong && h('p', { class: 'bad' }, wrong),
-        !wrong && !folders?.length && h('p', { class: 'faint' }, folders ? 'No folders are in it.' : '…')
+        !wrong && !folders?.length && h('p', { class: 'faint' }, folders ? 'No subfolders.' : '…')
       ),
+      h('p', { class: 'small faint' }, ofAnyMove(entries)),
       buttons('Move here', { disabled: entries.every(e => parent(e.path) === into) })
     ],
     async () => {
-      if (!(await acceptsBrokenLinks(entries.filter(e => parent(e.path) !== into)))) return
+      const pathOf = e => joined(into, last(e.path))
+      if (!(await acceptsEffects(entries.filter(e => parent(e.path) !== into), into, pathOf))) return
       const args = ['mv', '-i', ...entries.map(e => host.onDisk(e.path)), host.onDisk(joined(into, ''))]
-      each(entries, ['Moving', 'Moved'], args, then, e => moveOne(e, joined(into, last(e.path))))
+      each(entries, ['Moving', 'Moved'], args, then, e => moveOne(e, pathOf(e)))
     }
   )
   enter(into)
@@ -275,7 +274,7 @@ export async function remove(chosen, then) {
   const entries = outermost(chosen)
   const folders = entries.filter(e => e.kind === 'dir').length
   const sizes = entries.map(host.sizeOf)
-  let end
+  let end, links
   const { redraw } = dialog(
     buttons => [
       question('Delete ', called(entries), '?'),
@@ -284,17 +283,20 @@ export async function remove(chosen, then) {
         { class: 'faint long' },
         entries.length > 1 && [firstNames(entries), h('br')],
         !sizes.includes(undefined) && bytes(sizes.reduce((a, b) => a + b)) + '. ',
-        folders > 0 && `Everything in ${folders === 1 ? 'the folder' : 'the folders'} goes, too.`
+        folders > 0 && `Everything in ${folders === 1 ? 'the folder' : 'the folders'} will be deleted too.`
       ),
-      h('p', { class: end ? !end.safe && 'bad' : 'faint', role: 'status' }, end?.text ?? 'Asking the trash …'),
+      h('p', { class: end ? !end.safe && 'bad' : 'faint', role: 'status' }, end?.text ?? 'Checking the trash …'),
       end?.unless && h('p', { class: 'small faint' }, end.unless),
-      buttons(end && !end.safe ? 'Delete for good' : 'Delete', { disabled: !end, class: 'main grave' })
+      aboutLinks(links),
+      buttons(end && !end.safe ? 'Delete permanently' : 'Delete', { disabled: !end, class: 'main grave' })
     ],
     () => {
       const args = ['rm', ...(folders ? ['-r'] : []), ...entries.map(e => host.onDisk(e.path))]
       each(entries, ['Deleting', 'Deleted'], args, then, removeOne)
     }
   )
-  end = await fate(entries)
+  const known = await Promise.all([fate(entries), ofDeleting(entries)])
+  end = known[0]
+  links = known[1]
   redraw()
 }

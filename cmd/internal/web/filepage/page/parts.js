@@ -44,6 +44,7 @@ const icons = {
   dir: 'M3 5h6l2 3h10v11H3z',
   file: 'M5 3h9l5 5v13H5zM14 3v5h5',
   text: 'M5 3h9l5 5v13H5zM9 12h6M9 16h6',
+  pdf: 'M5 3h9l5 5v13H5zM14 3v5h5M9 13h6M9 17h6',
   image: 'M3 5h18v14H3zM3 16l5-5 5 5 3-3 5 4M16 9h.1',
   video: ring + 'M10 8.5l5.5 3.5-5.5 3.5z',
   audio: 'M12 17V4l6 3M12 17a3 3 0 1 0 0 .1',

@@ -9,7 +9,7 @@ const inDays = n => new Date(Date.now() + n * 864e5 - new Date().getTimezoneOffs
 
 function stateOf(l) {
   if (l.paused) return 'paused: its folder was moved or deleted. Moving it back revives the link; a restore does not.'
-  return `${l.upload ? 'collects files' : 'shared'} until ${day(l.until)}`
+  return `${l.upload ? 'File request' : 'Share link'}, expires ${day(l.until)}`
 }
 
 export function share(e) {
@@ -55,14 +55,14 @@ export function share(e) {
   const form = () => [
     e.dir && host.writes
       ? [
-          choice(false, 'Show this folder', 'Visitors see and download everything in it.'),
-          choice(true, 'Collect files', 'Visitors upload into it, and see nothing.')
+          choice(false, 'View and download', 'Visitors see and download everything in it.'),
+          choice(true, 'File request', 'Visitors upload into it, and see nothing.')
         ]
       : h('p', { class: 'faint' }, 'Visitors can download it without a login.'),
     h(
       'label',
       { class: 'until' },
-      'Until',
+      'Expires',
       h('input', { type: 'date', required: true, min: inDays(0), value: until, oninput: (_, at) => (until = at.value) })
     ),
     h(
@@ -89,13 +89,13 @@ export function share(e) {
     )
   ]
   const result = () => [
-    h('input', { id: 'address', readonly: true, value: made.url, 'aria-label': 'the link' }),
+    h('input', { id: 'address', readonly: true, value: made.url, 'aria-label': 'share link' }),
     h('p', { class: 'small faint' }, 'Copy it now: it is shown only once. Visitors must be able to reach this server.'),
-    made.protected && h('p', { class: 'small faint' }, 'Send the password by another way than the link.'),
+    made.protected && h('p', { class: 'small faint' }, 'Send the password separately from the link.'),
     h(
       'div',
       { class: 'row' },
-      button(copied ? 'Copied' : 'Copy', copy, 'main'),
+      button(copied ? 'Copied' : 'Copy link', copy, 'main'),
       navigator.share && button('Send', () => navigator.share({ url: made.url }).catch(() => {}))
     )
   ]
@@ -113,11 +113,11 @@ export function share(e) {
       h('td', { class: 'n' }, button('Remove', () => change('DELETE', { id: l.id }), 'small danger'))
     )
   const { box, redraw } = dialog(buttons => [
-    question('Share ', e.name),
+    question('Share link for ', e.name),
     made ? result() : form(),
     (wrong || links.err) && h('p', { class: 'bad', role: 'alert' }, wrong || links.err),
-    links.doc?.length > 0 && [h('h3', null, 'Your links'), table(null, links.doc.map(row))],
-    made ? buttons() : buttons('Make a link', { type: 'button', disabled: busy, onclick: make })
+    links.doc?.length > 0 && [h('h3', null, 'Your share links'), table(null, links.doc.map(row))],
+    made ? buttons() : buttons('Create link', { type: 'button', disabled: busy, onclick: make })
   ])
   links.ask(route)
 }

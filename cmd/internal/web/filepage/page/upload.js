@@ -34,8 +34,8 @@ async function walk(entry, items) {
     for (let some; (some = await new Promise((...ends) => reader.readEntries(...ends))).length; ) {
       for (const e of some) await walk(e, items)
     }
-  } catch (err) {
-    items.push({ name, wrong: err.message })
+  } catch {
+    items.push({ name, wrong: 'the browser cannot read it' })
   }
 }
 
@@ -222,8 +222,8 @@ class Job {
     const { stored, files, skipped, renamed } = this
     return [
       `Uploaded ${stored < files ? stored + ' of ' : ''}${count(files, 'file')}.`,
-      renamed.length > 0 && `With a number: ${renamed.slice(0, 3).sort().join(', ')}${renamed[3] ? ', …' : ''}`,
-      skipped > 0 && `Left out: ${count(skipped, 'file')} with a name that the folder has already.`
+      renamed.length > 0 && `Saved as ${renamed.slice(0, 3).sort().join(', ')}${renamed[3] ? ', …' : ''}`,
+      skipped > 0 && `Skipped ${count(skipped, 'file')} whose name already exists.`
     ].filter(Boolean)
   }
 }

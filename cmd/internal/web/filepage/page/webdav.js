@@ -123,7 +123,7 @@ async function oneFile() {
       h('h1', null, e.name),
       h('p', { class: 'faint' }, `${bytes(e.size)}, ${day(e.time)}`),
       h('a', { class: 'button main', href, download: '' }, 'Download'),
-      e.shows === 'text' && h('a', { class: 'button', href: href + '?show' }, 'Open')
+      e.shows && !isMedia(e) && h('a', { class: 'button', href: href + '?show' }, 'Open')
     ),
     ends()
   )
