@@ -96,9 +96,8 @@ func (f filePage) checkLoginWithoutHistory() {
 	var login struct{ Password string }
 	args := []string{"serve", "user", "add", "guest", f.peer.Path("home", "Delete"), "--state", f.state}
 	if os.Geteuid() == 0 {
-		args = append(args, "--account", "nobody")
+		args = append(args, "--account", "root")
 	}
-	must(f.t, os.Chmod(f.peer.Path("home", "Delete"), 0o777))
 	f.peer.CtlJSON(&login, args...)
 
 	f.visit(strings.Replace(f.server.url, "//", "//guest:"+login.Password+"@", 1))
