@@ -131,13 +131,13 @@ func TestDashboardMakesRepeatedChangeOnce(t *testing.T) {
 	f.Navigate(link)
 	f.Wait("health", showsTextJS("is healthy"))
 	f.Eval(withoutRandomUUID, nil)
-	const succeededJS = "document.querySelector('#console .good') && document.querySelector('#console code').textContent"
+	const doneJS = "document.querySelector('#console .good') && document.querySelector('#console code').textContent"
 
 	f.Eval("location.hash = '#/shared'", nil)
 	f.fill("[name=name]", "mail")
 	f.fill("[name=text]", "hello")
 	relay.dropReply(`"queue","send"`, func() { f.click("main", "Send") })
-	f.Wait("the sent message", succeededJS+".includes('queue send')")
+	f.Wait("the sent message", doneJS+".includes('queue send')")
 	if out, _ := f.peer.Ctl("queue", "peek", "mail"); strings.Count(out, "hello") != 1 {
 		t.Errorf("the queue has %q, want one message", out)
 	}
@@ -146,5 +146,5 @@ func TestDashboardMakesRepeatedChangeOnce(t *testing.T) {
 	f.click(".names", "select letter")
 	f.click(".tools", "Delete")
 	relay.dropReply("DELETE /file/", func() { f.click("dialog", "Delete") })
-	f.Wait("the deletion", succeededJS+".includes('rm ')")
+	f.Wait("the deletion", doneJS+".includes('rm ')")
 }
