@@ -80,7 +80,7 @@ func checkLabTableEditing(b *browser.Browser) {
 	awaitChart("0|4|7|10|12")
 	enterCell("burst, row 2", "many")
 	b.Wait("the mistake",
-		showsTextJS(`row 2: BURST "many" is not a whole number`)+` && document.querySelector('tr.wrong')`)
+		showsTextJS(`row 2: BURST "many" is not a number`)+` && document.querySelector('tr.wrong')`)
 	enterCell("burst, row 2", "1")
 	awaitChart("0|4|5|8|10")
 	b.Eval(`document.querySelector('[aria-label="add a row after row 3"]').click()`, nil)

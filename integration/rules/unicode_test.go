@@ -29,7 +29,7 @@ var outsideTheFormat = []string{
 	"sched/slurm",
 	// They read the simulators' input.
 	"osmodel/trace", "osmodel/alloc/replay.go", "osmodel/banker/replay.go", "osmodel/banker/table.go",
-	"osmodel/banker/names.go", "osmodel/cpu/trace.go",
+	"osmodel/banker/names.go", "osmodel/banker/packed.go", "osmodel/cpu/trace.go",
 	// They word messages for people.
 	"net/fault/text.go", "blockstore/kv/badger/tuning.go formatLine",
 }

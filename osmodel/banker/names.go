@@ -22,6 +22,15 @@ func ResourceNames(text string, m int) []string {
 		return nil
 	}
 
+	names := t.headerNames(text)
+	if !beginsWithDistinct(names, m) {
+		return nil
+	}
+	return names[:m]
+}
+
+// headerNames returns the words of the header that may name resources. t has a header, and was read from text.
+func (t parsedInputTable) headerNames(text string) []string {
 	names := t.resources
 	if match := namesInBrackets.FindStringSubmatch(t.Header.Word(allocatedColumn)); len(names) == 0 && match != nil {
 		names = strings.FieldsFunc(match[1], isNameSeparator)
@@ -29,11 +38,7 @@ func ResourceNames(text string, m int) []string {
 	if len(names) == 0 {
 		names = namesInColumns(strings.Split(text, "\n")[t.Header.Number-1])
 	}
-
-	if !beginsWithDistinct(names, m) {
-		return nil
-	}
-	return names[:m]
+	return names
 }
 
 // namesInColumns returns the names in a header with a column for each resource. It returns nil if they are out of

@@ -34,21 +34,22 @@ type Op struct {
 //
 // The total comes first and once. "available R1 ... Rm" may stand for it: the units that no process of the trace is
 // allocated. The processes may also be a table with a header, as in the textbooks: Process, Allocation, Max or Need,
-// and Available or Total. Mistakes in the trace are errors of type *trace.Error. Operations that the bank refuses are
-// results instead.
+// and Available or Total. If the numbers of a single resource could be vectors without spaces, such as 753, the word
+// "units" must follow one of them. Mistakes in the trace are errors of type *trace.Error. Operations that the bank
+// refuses are results instead.
 func ReadTrace(r io.Reader) (Problem, error) {
 	text, err := trace.Text(r)
 	if err != nil {
 		return Problem{}, err
 	}
-	lines, err := trace.Form{}.Read(strings.NewReader(text)) // a title has no digit, each other line has
+	lines, err := trace.Form{}.Read(strings.NewReader(withoutUnits(text))) // a title has no digit, each other line has
 	if err != nil {
 		return Problem{}, err
 	}
 
 	p, parseErr := parseProblem(lines)
 	if parseErr == nil {
-		return p, nil
+		return p, rejectPacked(text, lines, p)
 	}
 
 	lines, err = tableLines(text)
@@ -58,7 +59,10 @@ func ReadTrace(r io.Reader) (Problem, error) {
 	if lines == nil {
 		return Problem{}, parseErr
 	}
-	return parseProblem(lines)
+	if p, err = parseProblem(lines); err != nil {
+		return Problem{}, err
+	}
+	return p, rejectPacked(text, lines, p)
 }
 
 func parseProblem(lines []trace.Line) (p Problem, err error) {
@@ -151,6 +155,9 @@ func parseOp(l trace.Line, verb string, args []string, typeCount int) (op Op, er
 
 	switch verb {
 	case "process":
+		if len(args) == 4 && isPackedVector(args[1:2], typeCount) {
+			return op, packedError(l, args[1])
+		}
 		if len(args) != 2*typeCount+2 || !strings.EqualFold(args[0], "max") ||
 			!strings.EqualFold(args[typeCount+1], "allocated") {
 			return op, l.Errorf("want process ID max and %d numbers, allocated and %d numbers", typeCount, typeCount)
@@ -171,6 +178,9 @@ func parseOp(l trace.Line, verb string, args []string, typeCount int) (op Op, er
 }
 
 func parseVector(l trace.Line, words []string, length int) ([]int64, error) {
+	if isPackedVector(words, length) {
+		return nil, packedError(l, words[0])
+	}
 	if len(words) != length {
 		return nil, l.Errorf("%d numbers, want %d", len(words), length)
 	}

@@ -16,7 +16,7 @@ func TableFacts(text string) ([]trace.Line, error) {
 	hasTotals := t.Header.Word(availableColumn)+t.Header.Word(totalColumn) != "" || len(t.verbLines) > 0
 	// cells of Holds name resources
 	if !hasTotals && !trace.Like(t.Header.Word(allocatedColumn), "allocation", "alloc") {
-		return nil, nil
+		return nil, t.rejectPackedNames()
 	}
 	if err != nil {
 		return nil, err
@@ -29,7 +29,7 @@ func TableFacts(text string) ([]trace.Line, error) {
 		return nil, err
 	}
 
-	facts, err := t.toFacts(lines)
+	facts, err := t.toFacts(text, lines)
 	if err != nil {
 		return nil, err
 	}
@@ -38,9 +38,12 @@ func TableFacts(text string) ([]trace.Line, error) {
 }
 
 // toFacts converts the trace that t stands for.
-func (t parsedInputTable) toFacts(lines []trace.Line) (facts []trace.Line, err error) {
+func (t parsedInputTable) toFacts(text string, lines []trace.Line) (facts []trace.Line, err error) {
 	p, err := parseProblem(lines)
 	if err != nil {
+		return nil, err
+	}
+	if err := rejectPacked(text, lines, p); err != nil {
 		return nil, err
 	}
 

@@ -86,6 +86,7 @@ type parsedInputTable struct {
 }
 
 func readTable(text string) (t parsedInputTable, err error) {
+	text = withoutUnits(text)
 	t.Table, err = processForm.ReadTable(strings.NewReader(text))
 	if t.Header.Word(verbColumn) != "" {
 		return t, err
@@ -100,7 +101,7 @@ func readTable(text string) (t parsedInputTable, err error) {
 		t.resources = slices.DeleteFunc(strings.FieldsFunc(line, isNameSeparator), headingPattern.MatchString)
 		t.Lines = t.Lines[1:]
 	}
-	return t, err
+	return t, explainWideHeading(text, err)
 }
 
 func isNameSeparator(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsNumber(r) }
@@ -173,9 +174,6 @@ func extractVerbLines(text string) (rest string, verbLines []trace.Line, err err
 	}
 	return strings.Join(texts, "\n"), verbLines, err
 }
-
-// packedVector matches a vector without spaces, such as 010 for 0 1 0.
-var packedVector = regexp.MustCompile(`^0\d+$`)
 
 // tableToTraceConverter collects the lines of a table.
 type tableToTraceConverter struct {
@@ -267,12 +265,14 @@ func parseVectorCell(l trace.Line, column int, reference []int64) ([]int64, erro
 	words := splitVector(l.Word(column))
 	name := processForm.Columns[column].Names[0]
 	switch {
+	case len(words) == 0 && isPackedRow(splitVector(l.Word(allocatedColumn))): // the whole row is in that column
+		return nil, l.Errorf("%s is missing: %s", name, spacesHint)
 	case len(words) == 0:
 		return nil, l.Errorf("%s is missing", name)
+	case slices.ContainsFunc(words, leadingZero.MatchString), isPackedVector(words, len(reference)):
+		return nil, packedError(l, name+" "+l.Word(column))
 	case reference != nil && len(words) != len(reference):
 		return nil, l.Errorf("%s has %d numbers, want %d", name, len(words), len(reference))
-	case slices.ContainsFunc(words, packedVector.MatchString):
-		return nil, l.Errorf("%s %s can be one number or several: put spaces between them", name, l.Word(column))
 	}
 	return parseVector(l, words, len(words))
 }
@@ -288,6 +288,9 @@ func (c *tableToTraceConverter) totalLine(header trace.Line) (trace.Line, error)
 	case c.available.Words != nil:
 		if c.allocated == nil {
 			c.allocated = make([]int64, len(c.available.Words))
+		}
+		if isPackedVector(formatVector(c.allocated), len(c.available.Words)) {
+			return total, packedError(c.available, "each allocation")
 		}
 		available, err := parseVector(c.available, c.available.Words, len(c.allocated))
 		if err != nil {

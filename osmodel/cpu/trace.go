@@ -129,7 +129,14 @@ func cutFraction(word string) (whole, places string) {
 // parseTicks reads a time of at least minTicks ticks.
 func (d Decimals) parseTicks(l trace.Line, word, columnName string, minTicks int64) (int64, error) {
 	whole, places := cutFraction(word)
+	value, notNumber := strconv.ParseFloat(strings.Replace(word, ",", ".", 1), 64)
 	switch {
+	case word != "" && !strings.ContainsAny(word, "0123456789"):
+		return 0, l.Errorf("%s %q is not a number", columnName, word)
+	case notNumber == nil && value <= 0 && minTicks > 0:
+		return 0, l.Errorf("%s is %s: want a time above 0", columnName, word)
+	case notNumber == nil && value < 0:
+		return 0, l.Errorf("%s is %s, below 0", columnName, word)
 	case ambiguousThousand.MatchString(word):
 		return 0, l.Errorf("%s %q can be read in two ways: write it without separators, or as %[2]s0", columnName, word)
 	case len(places) > int(d):

@@ -26,6 +26,9 @@ The trace has these lines, with one number per resource type:
   release ID R1 ...
   exit ID
 
+Put spaces between the numbers of a vector. If the numbers of a single resource could be vectors, like 753, write
+"units" after the total: total 900 units.
+
 A request beyond the claim is an error. A request for more than is available waits, and is checked again at every
 release. An unsafe request is denied and changes nothing. A process whose claim exceeds the total is not admitted; if
 it is part of the initial state, there is no verdict.`,

@@ -25,16 +25,27 @@ func bankerInputTable(p banker.Problem, resources []string, text string) *proble
 			{Name: allocation, For: []string{"process"}}, {Name: "max", For: []string{"process"}},
 			{Name: "amount", For: []string{"total", "available", "request", "release"}},
 		},
-		Rows: [][]string{{"total", "", "", "", formatVector(p.Total)}},
+		Rows: [][]string{{"total", "", "", "", formatSupply(p.Total)}},
 	}
 	if available := banker.GivenAvailable(text, p); available != nil {
-		s.Rows[0] = []string{"available", "", "", "", formatVector(available)}
+		s.Rows[0] = []string{"available", "", "", "", formatSupply(available)}
 	}
 	for _, op := range p.Ops {
 		s.Rows = append(s.Rows, []string{op.Verb, op.ID, formatVector(op.Allocated), formatVector(op.Max),
 			formatVector(op.Amount)})
 	}
 	return s
+}
+
+// formatSupply writes the total or available units. The word after a single number says that it is no packed vector.
+func formatSupply(v []int64) string {
+	switch {
+	case len(v) > 1:
+		return formatVector(v)
+	case v[0] == 1:
+		return "1 unit"
+	}
+	return formatVector(v) + " units"
 }
 
 // addBankerScenes draws the first state and each operation. The first state, and the state that a request would make,

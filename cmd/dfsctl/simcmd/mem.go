@@ -41,7 +41,7 @@ uses that unit, with no gap between holes. A plain list of sizes allocates P1, P
 		addFlags: func(f *pflag.FlagSet) {
 			human.Fit.Flag(f, "fit", "first", "first|best|worst|next|buddy|tlsf|slab")
 			f.Int64("size", 1024, "memory size in units")
-			f.String("holes", "", "sizes of several holes, separated by commas, instead of --size")
+			f.String("holes", "", "sizes of several holes, separated by commas or spaces, instead of --size")
 			f.Int64("align", 1, "fits: alignment of addresses and sizes, a power of two")
 			f.Int64("header", 0, "fits: header size of each block")
 			f.Int64("object", 32, "slab: object size")
@@ -235,7 +235,8 @@ func solveMem(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 		inputTable:  func() *problemInputTable { return memInputTable(ops, unit) },
 		addScenes: func(anim *solutionAnimation) {
 			anim.LargestHole = unit.Text(stats.LargestHole)
-			addMemScenes(anim, replay(newAllocator()), ops, title)
+			align, _ := flags.GetInt64("align")
+			addMemScenes(anim, replay(newAllocator()), ops, title, gapNote(holes, align, unit))
 		},
 		stepCount: len(ops),
 		writeStep: func(w io.Writer, i int) {

@@ -27,7 +27,7 @@ func memInputTable(ops []alloc.Op, unit alloc.Unit) *problemInputTable {
 }
 
 // addMemScenes draws the empty memory, and the memory after each request.
-func addMemScenes(anim *solutionAnimation, r *alloc.Replay, ops []alloc.Op, title string) {
+func addMemScenes(anim *solutionAnimation, r *alloc.Replay, ops []alloc.Op, title, note string) {
 	formatSize := r.Unit.Text
 	add := func(s animationScene, name, changedBlock string) bool {
 		blocks := r.Blocks()
@@ -56,7 +56,7 @@ func addMemScenes(anim *solutionAnimation, r *alloc.Replay, ops []alloc.Op, titl
 		stats := r.Stats()
 		s.Queues = []sceneQueue{holes}
 		s.Figures = fmt.Sprintf("%s; external fragmentation %.1f %%, internal %.1f %%",
-			formatFreeMemory(r), 100*stats.External, 100*stats.Internal)
+			formatFreeMemory(r), 100*stats.External, 100*stats.Internal) + note
 		return anim.add(s)
 	}
 

@@ -14,13 +14,13 @@ var (
 	sizeWithUnit = regexp.MustCompile(`(?i)\b(\d+)\p{Zs}?([kmgt](?:i?b)?)\b`)
 	comments     = regexp.MustCompile(`#.*`)
 
-	// betweenHoles separates the sizes in "100K, 500K, and 200K" and in "100K 500K".
-	betweenHoles = regexp.MustCompile(`(?i),? +and +|[,;]|([kmgtb]) +,?`)
+	// betweenHoles separates the sizes in "100K, 500K, and 200K", in "100K 500K" and in "100 500", but not "1 000".
+	betweenHoles = regexp.MustCompile(`(?i),? +and +|[,;]|([kmgtb]) +,?|\b +([1-9])`)
 )
 
 // holeSizes returns the words of --holes.
 func holeSizes(list string) []string {
-	list = betweenHoles.ReplaceAllString(strings.TrimSpace(trace.WithoutFullStops(list)), "$1,")
+	list = betweenHoles.ReplaceAllString(strings.TrimSpace(trace.WithoutFullStops(list)), "$1,$2")
 	return slices.DeleteFunc(strings.Split(list, ","), func(word string) bool { return word == "and" })
 }
 
@@ -32,6 +32,14 @@ func smallestUnit(text string) (u alloc.Unit) {
 		}
 	}
 	return u
+}
+
+// gapNote explains the addresses of several holes, if they show the gaps. See alloc.Replay.AddressText.
+func gapNote(holes string, align int64, unit alloc.Unit) string {
+	if len(holeSizes(holes)) < 2 || (unit.Size > 0 && align == 1) {
+		return ""
+	}
+	return ". One unused address lies between the given holes, so that they never merge."
 }
 
 // unitNotes warns if only the holes, or only the requests, are written with a unit.

@@ -46,7 +46,7 @@ Each line of the trace is:
 Times are in ticks and may be fractional, as in 0.4. A BURST with I/O is CPU,I/O,CPU, as in 3,10,2. The highest
 PRIORITY runs first, or the lowest with --lower-first. For lottery and stride, PRIORITY is the number of tickets, and
 for cfs and eevdf the nice value. A header such as "PID,BT,AT" may name the columns; without an ARRIVAL column, all
-processes arrive at 0.
+processes arrive at 0. Times may have a unit, as in --quantum 4ms, if all have the same.
 
 Ties go to the earlier arrival, then to the earlier line. A process that arrives at the moment of a preemption enters
 the ready queue before the preempted one. The priority discipline preempts only with --preemptive, and ages only with
@@ -69,6 +69,7 @@ With --compare, equal priorities take turns only if you set --priority-quantum, 
 			f.Bool("predict", false, "sjf, srtf: predict bursts by exponential averaging instead of knowing them")
 			f.Float64("switch-cost", 0, "ticks per context switch")
 			f.Bool("compare", false, "run every discipline and compare the results")
+			acceptTimeUnits(f)
 			human.CountBy(strings.TrimSpace).ApplyTo(f, timeFlags...)
 		},
 		traceFlags: traceFlagRules{
@@ -195,6 +196,10 @@ func parseSchedOptions(flags *pflag.FlagSet, d cpu.Decimals) (opts cpu.Options, 
 }
 
 func solveSched(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
+	if err := checkTimeUnits(flags, text); err != nil {
+		return nil, err
+	}
+
 	minDecimals, err := flagDecimals(flags)
 	if err != nil {
 		return nil, err

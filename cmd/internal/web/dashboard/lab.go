@@ -50,7 +50,7 @@ var labFlags = []string{"discipline", "quantum", "lower-first", "preemptive", "a
 	"prevent", "wrong", "actors", "priority-quantum", "seed"}
 
 var (
-	labValuePattern    = regexp.MustCompile(`^[\w ,.+-]{0,100}$`)
+	labValuePattern    = regexp.MustCompile(`^[\wµ ,;.+-]{0,100}$`)
 	classicNamePattern = regexp.MustCompile(`^[a-z][a-z-]*$`) // an argument, so it must not look like a flag
 )
 

@@ -39,10 +39,11 @@ export function redraw() {
   })
 }
 
-// navLink links to a view. While the address holds the user's input, the link to the current view does not discard it.
+// navLink links to a view. If the view's address holds the user's input, the link does not discard it.
 function navLink(name, target) {
   const onclick = target === view && view.holdsInput && (event => event.preventDefault())
-  return h('a', { href: '#/' + name, 'aria-current': target === view && 'page', onclick }, target.title)
+  const href = (target !== view && target.address?.()) || '#/' + name
+  return h('a', { href, 'aria-current': target === view && 'page', onclick }, target.title)
 }
 
 function open() {

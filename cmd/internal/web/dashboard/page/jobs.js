@@ -1,6 +1,7 @@
 import { h, bytes, clock, count, dash, lanes, none, rows, seconds, table } from './dom.js'
 import { act, does, follow, partial, quoted, repeat, run, same, shell, sendForm } from './ask.js'
 import { cut, fieldText, withoutCodes } from './exact.js'
+import { taskOf } from './shared.js'
 
 let chosen = ''
 let task,
@@ -8,6 +9,7 @@ let task,
   output = '',
   outputIsCut = false,
   ended
+let semaphores = []
 const mostOutput = 200000
 const mostEnded = 200 // the server's limit for the history and the chart
 const remembered = '10000' // ended tasks that the cluster keeps
@@ -50,13 +52,23 @@ function said({ name, command = [], function: called }) {
 }
 
 // failure says why a task has failed. An exit code means little if the program did not end by itself.
-const failure = t => (t.cause && t.cause !== 'exited' ? t.cause : t.exit_code)
+function failure(t) {
+  if (t.cause && t.cause !== 'exited') return t.cause
+  return t.signal ? `killed by ${t.signal}` : t.exit_code
+}
+
+// waits names the semaphores for which a running task waits.
+function waits(t) {
+  const names = semaphores.filter(s => s.waiters?.some(w => taskOf(w.process) === t.id)).map(s => s.name)
+  return names.length ? ` (waits for semaphore ${names.join(', ')})` : ''
+}
 
 const lives = t => t.state === 'pending' || t.state === 'running'
 const state = t => [
   h('i', { class: 'dot ' + t.state }),
   t.state,
-  t.state === 'failed' && failure(t) ? ` (${failure(t)})` : ''
+  t.state === 'failed' && failure(t) ? ` (${failure(t)})` : '',
+  t.state === 'running' ? waits(t) : ''
 ]
 
 const list = (name, tasks, redraw, rest) =>
@@ -234,8 +246,8 @@ const backlog = q =>
 
 // cards lists the GPUs that the peers offer, if there are any.
 function cards(peers = []) {
-  const taskOf = (p, c) => (c.task ? h('a', { href: '#/jobs/' + c.task }, c.task) : p.here ? 'free' : 'unavailable')
-  const row = (p, c) => h('tr', null, [p.peer, `${c.index}`, c.name, taskOf(p, c)].map(cell => h('td', null, cell)))
+  const user = (p, c) => (c.task ? h('a', { href: '#/jobs/' + c.task }, c.task) : p.here ? 'free' : 'unavailable')
+  const row = (p, c) => h('tr', null, [p.peer, `${c.index}`, c.name, user(p, c)].map(cell => h('td', null, cell)))
   const head = ['Peer', 'GPU', 'Model', 'Task']
   const all = peers.flatMap(p => (p.gpus ?? []).map(c => row(p, c)))
   return (
@@ -248,13 +260,14 @@ const running = t => t.state === 'running'
 
 export default {
   title: 'Tasks',
-  docs: () => ['tasks', 'history', 'queue', 'gantt'],
+  docs: () => ['tasks', 'history', 'queue', 'gantt', 'sems'],
   open({ rest }, redraw) {
     if (rest[0] !== chosen) task = undefined
     chosen = rest[0] ?? ''
     return chosen ? follows(redraw) : undefined
   },
-  show({ tasks, tasksTrouble, history, queue, gantt }, redraw) {
+  show({ tasks, tasksTrouble, history, queue, gantt, sems }, redraw) {
+    semaphores = sems?.semaphores ?? []
     const now = tasks?.tasks ?? []
     const beyond = tasks?.more && queue ? Math.max(1, queue.pending + queue.running - now.length) : 0
     const historyIsCut = history?.tasks.length >= mostEnded

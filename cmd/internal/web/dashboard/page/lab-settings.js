@@ -43,6 +43,7 @@ export const kinds = {
       object: { rare: true, only: 'slab', empty: 32 },
       'per-slab': { rare: true, only: 'slab', empty: 4 }
     },
+    templateNeeds: { size: '' }, // the memory of an exercise may be too small
     template: 'allocate A 100\nallocate B 300\nfree A\nallocate C 50\n'
   },
   paging: {

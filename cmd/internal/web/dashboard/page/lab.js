@@ -66,6 +66,12 @@ function address() {
   return `#/lab/${kind}?${q}`
 }
 
+// shownAddress returns the address of the shown problem at its step, if there is one.
+const shownAddress = () => (exercises.length && !real ? withStep(address(), work.step) : undefined)
+
+// left has the address and the table of the problem that each simulator showed last.
+const left = {}
+
 const isShown = () => server.lab || location.hash.startsWith('#/lab')
 
 // go shows the problem after a change, at this step. The work on the problem before ends at once, and not with a later
@@ -555,20 +561,23 @@ function settingsCard() {
   )
 }
 
-// tab links to a simulator. The link of the current one does nothing, because it would discard the user's problem.
+// tab links to a simulator, with the problem that the user left there. The link of the current one does nothing.
 function tab(name, title) {
   const current = !real && name === kind
   const onclick = current && (event => event.preventDefault())
-  return h('a', { href: '#/lab/' + name, 'aria-current': current && 'true', onclick }, title)
+  return h('a', { href: left[name]?.address ?? '#/lab/' + name, 'aria-current': current && 'true', onclick }, title)
 }
 
 export default {
   title: 'Lab',
   holdsInput: true,
+  address: shownAddress,
   open({ rest, query }, redraw) {
     refresh = redraw
     if (location.hash === work.address && !work.result?.code && !real) return // the user comes back to the same step
+    if (!real) left[kind] = { address: shownAddress(), known }
     kind = kinds[rest[0]] ? rest[0] : 'sched'
+    known = left[kind]?.known ?? {}
     real = rest[0] === 'cluster'
     exercise = query.get('exercise') ?? ''
     seed = query.has('seed') ? Number(query.get('seed')) : undefined

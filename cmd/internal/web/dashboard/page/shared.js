@@ -7,7 +7,7 @@ const mostLabels = 12
 const mostNames = 20
 
 // A task's name in the wait-for graph is "task ID", or "task ID.TOKEN" for one attempt.
-const taskOf = name => name.match(/^task (\d+)(\.\d+)?$/)?.[1]
+export const taskOf = name => name.match(/^task (\d+)(\.\d+)?$/)?.[1]
 
 // processLink names a process, and links a task to its details.
 function processLink(name) {
