@@ -139,7 +139,7 @@ func TestOnlyHarmlessFilesOpenInPlace(t *testing.T) {
 		"a.html":  downloadType,
 		"a.SVG":   downloadType,
 		"a.xhtml": downloadType,
-		"a.pdf":   downloadType,
+		"a.pdf":   "application/pdf",
 		"a.css":   plainText,
 		"a.JPG":   "image/jpeg",
 		"a.MOV":   "video/quicktime",
