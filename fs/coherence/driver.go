@@ -121,7 +121,8 @@ type Driver struct {
 	pushes           pushTable
 	oldPageSets      []*inodesWithStalePages
 	idle             idleState
-	seal             sealState
+	dirDrop          dirAttrDrop
+	keepsNames       bool                    // the last lease ended with all names out of reach, and none has to expire
 	awaitingServe    bool                    // Options.Early is set, and Serve has not been called yet
 	newestLeaseEnd   time.Duration           // end of the newest granted lease, even if it is still ignored; 0 none
 	leaseEnd         time.Duration           // end of the lease under which the mount answers; 0 none

@@ -23,7 +23,7 @@ type DirBarrierController interface {
 func (d *Driver) DirsUntil() time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.seal.begunFor == d.leaseEnd {
+	if d.dirDrop.begunFor == d.leaseEnd {
 		return 0
 	}
 	return max(0, d.leaseEnd-DeliverySlack)

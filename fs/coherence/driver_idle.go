@@ -222,7 +222,7 @@ func (d *Driver) advanceIdlePhase() (idle bool) {
 		d.leaseEnd = 0
 		d.newestLeaseEnd = 0
 		d.validUntil = 0
-		d.seal.keepsNames = true
+		d.keepsNames = true
 		d.dueNotifies = nil
 		d.core.KeepPages(kept)
 		d.core.CachesDropped()

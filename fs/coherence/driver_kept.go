@@ -13,20 +13,21 @@ import (
 // last name, and an expiry makes it drop every name. So a running daemon avoids the expiry.
 //
 // When a renewal is overdue, the driver stops letting the kernel cache the attributes of directories, and drops them.
-// That is called sealing. The kernel then ignores the replies that are still on their way, and it checks the mode of a
-// directory before it uses a name in it. So no name is within reach without a request, even if the daemon freezes, and
-// the guard need not act. The next lease waits until the short names have timed out. All names expire after all if a
-// long one changes meanwhile, or if the sealing ends too late.
+// The kernel then ignores the replies that are still on their way, and it checks the mode of a directory before it uses
+// a name in it. So no name is within reach without a request, even if the daemon freezes, and the guard need not act.
+// The next lease waits until the short names have timed out. All names expire after all if a long one changes
+// meanwhile, or if the drop ends too late.
 
 const (
-	// SealMargin is how long before the end of a lease the sealing begins. It should end before the guard acts.
-	SealMargin = GuardMargin + 250*time.Millisecond
-	// overdueAfter is the shortest time from a renewal to a sealing. On a distant link, leases come that close to their
+	// DirDropMargin is how long before the end of a lease the driver begins to drop the attributes of directories. It
+	// should finish before the guard acts.
+	DirDropMargin = GuardMargin + 250*time.Millisecond
+	// overdueAfter is the shortest time from a renewal to that drop. On a distant link, leases come that close to their
 	// end all the time.
 	overdueAfter = 3 * lease.RenewInterval
-	// SealedGuardDelay postpones the guard after the sealing. It must still act if the daemon freezes before it has
-	// dropped the attributes of the files with long names, and do so within GuardedValidity.
-	SealedGuardDelay = GuardedValidity / 2
+	// GuardDelay postpones the guard after that drop. It must still act if the daemon freezes before it has dropped
+	// the attributes of the files with long names, and do so within GuardedValidity.
+	GuardDelay = GuardedValidity / 2
 )
 
 // PageKeepingKernel is a Kernel that uses the pages of a closed file only after an open has allowed that.
@@ -38,13 +39,12 @@ type PageKeepingKernel interface {
 	KnownDirs() []meta.Ino
 }
 
-// sealState is the part of a Driver that keeps the kernel's names beyond a lease. The driver's mu guards it.
-type sealState struct {
-	renewedAt  time.Duration // when the end of the lease last moved
-	begunFor   time.Duration // end of the last lease for which a sealing has begun
-	doneFor    time.Duration // end of the last lease for which one has succeeded
-	isRunning  bool
-	keepsNames bool // the last lease ended with all names out of reach, and none has to expire
+// dirAttrDrop tracks the drop of all directories' attributes before the end of a lease. The driver's mu guards it.
+type dirAttrDrop struct {
+	renewedAt time.Duration // when the end of the lease last moved
+	begunFor  time.Duration // end of the last lease for which a drop has begun
+	doneFor   time.Duration // end of the last lease for which one has succeeded
+	isRunning bool
 }
 
 // filesToKeep returns the files whose pages may outlive the lease. From now on an open of them must wait for a lease,
@@ -69,40 +69,41 @@ func setOf(inos []meta.Ino) map[meta.Ino]bool {
 	return set
 }
 
-// sealIfOverdue starts the sealing when the lease is about to end.
-func (d *Driver) sealIfOverdue(senders *sync.WaitGroup) {
+// dropDirAttrsIfOverdue starts to drop the attributes of all directories when the lease is about to end.
+func (d *Driver) dropDirAttrsIfOverdue(senders *sync.WaitGroup) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	kernel := d.kernel
 	keeper, ok := kernel.(PageKeepingKernel)
 	end := d.leaseEnd
-	isOverdue := d.leaseHeld && d.opts.Now() >= max(end-SealMargin, d.seal.renewedAt+overdueAfter)
-	if !ok || !d.canExpire || !isOverdue || d.seal.begunFor == end || d.seal.isRunning {
+	isOverdue := d.leaseHeld && d.opts.Now() >= max(end-DirDropMargin, d.dirDrop.renewedAt+overdueAfter)
+	if !ok || !d.canExpire || !isOverdue || d.dirDrop.begunFor == end || d.dirDrop.isRunning {
 		return
 	}
 
-	d.seal.begunFor = end
-	d.seal.isRunning = true
+	d.dirDrop.begunFor = end
+	d.dirDrop.isRunning = true
 	senders.Go(func() {
 		dropped := d.dropAttrs(kernel, keeper.KnownDirs())
 
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.seal.isRunning = false
+		d.dirDrop.isRunning = false
 		if dropped && d.leaseEnd == end {
-			d.seal.doneFor = end
+			d.dirDrop.doneFor = end
 			d.updateGuard()
 		}
 	})
 }
 
-// isSealed reports whether the mount has a lease whose sealing has succeeded. The caller holds mu.
-func (d *Driver) isSealed() bool { return d.leaseHeld && d.seal.doneFor == d.leaseEnd }
+// hasDroppedDirAttrs reports whether the mount has a lease, and the kernel caches no attributes of directories until
+// its end. The caller holds mu.
+func (d *Driver) hasDroppedDirAttrs() bool { return d.leaseHeld && d.dirDrop.doneFor == d.leaseEnd }
 
 // guardDeadline returns the end of the lease as the guard must know it. The caller holds mu.
 func (d *Driver) guardDeadline() time.Duration {
-	if d.isSealed() {
-		return d.leaseEnd + SealedGuardDelay
+	if d.hasDroppedDirAttrs() {
+		return d.leaseEnd + GuardDelay
 	}
 	return d.leaseEnd
 }
@@ -117,9 +118,9 @@ func (d *Driver) expireIfNamesOutdated() {
 // stopKeepingNames makes the next drop of the caches expire the names. If they have outlived a lease, no lease counts
 // before such a drop. An idle mount has no valid names. The caller holds mu.
 func (d *Driver) stopKeepingNames() {
-	if d.seal.keepsNames && !d.leaseHeld && d.idle.phase < phaseIdle {
+	if d.keepsNames && !d.leaseHeld && d.idle.phase < phaseIdle {
 		d.mustDropCaches = true
 		d.wakeRun()
 	}
-	d.seal.keepsNames = false
+	d.keepsNames = false
 }

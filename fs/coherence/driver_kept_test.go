@@ -172,20 +172,20 @@ func TestDistrustedPagesDoNotOutliveTheLease(t *testing.T) {
 	})
 }
 
-func TestGuardIsPostponedOnlyAfterTheSealing(t *testing.T) {
+func TestGuardIsPostponedOnlyAfterDirAttrsAreDropped(t *testing.T) {
 	runWithKeptPages(t, func(fx *keptFixture) {
 		end := fx.guard.watchedLease()
-		finishSealing := fx.block("attr %d", dirD)
+		finishDrop := fx.block("attr %d", dirD)
 
-		time.Sleep(time.Second - SealMargin + 2*pollInterval)
+		time.Sleep(time.Second - DirDropMargin + 2*pollInterval)
 		if fx.DirsUntil() != 0 || fx.guard.watchedLease() != end {
-			t.Errorf("during the sealing, directories last until %v, and the guard watches %v",
+			t.Errorf("during the drop, directories last until %v, and the guard watches %v",
 				fx.DirsUntil(), fx.guard.watchedLease())
 		}
 
-		finishSealing()
-		if got := fx.guard.watchedLease(); got != end+SealedGuardDelay {
-			t.Errorf("after the sealing the guard watches %v, want %v", got, end+SealedGuardDelay)
+		finishDrop()
+		if got := fx.guard.watchedLease(); got != end+GuardDelay {
+			t.Errorf("after the drop the guard watches %v, want %v", got, end+GuardDelay)
 		}
 
 		fx.grantLease(time.Second)
@@ -196,7 +196,7 @@ func TestGuardIsPostponedOnlyAfterTheSealing(t *testing.T) {
 	})
 }
 
-func TestNamesExpireIfTheSealingIsLate(t *testing.T) {
+func TestNamesExpireIfDirAttrsAreDroppedLate(t *testing.T) {
 	runWithKeptPages(t, func(fx *keptFixture) {
 		defer fx.block("attr %d", dirD)()
 		time.Sleep(time.Second - DeliverySlack)
@@ -229,10 +229,10 @@ func TestChangeOfAKeptLongNameExpiresAllNames(t *testing.T) {
 	}
 }
 
-func TestDistantMountIsNotSealedBetweenRenewals(t *testing.T) {
+func TestDistantMountKeepsDirAttrsBetweenRenewals(t *testing.T) {
 	runWithKeptPages(t, func(fx *keptFixture) {
 		for range 20 {
-			fx.grantLease(SealMargin + pollInterval)
+			fx.grantLease(DirDropMargin + pollInterval)
 			time.Sleep(lease.RenewInterval + pollInterval)
 		}
 		fx.wantNotified(map[string]bool{fmt.Sprintf("attr %d", dirD): false})

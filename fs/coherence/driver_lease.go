@@ -63,7 +63,7 @@ func (d *Driver) setLeaseLocked(until time.Duration) {
 		d.wakeRun()
 	case until > 0 && !d.mustDropCaches:
 		if until != d.leaseEnd {
-			d.seal.renewedAt = d.opts.Now()
+			d.dirDrop.renewedAt = d.opts.Now()
 		}
 
 		before := d.guardDeadline()
@@ -102,8 +102,8 @@ func (d *Driver) loseLease() {
 			d.lostAt = min(d.leaseEnd, d.dropAt)
 			d.dropAt += DeliverySlack
 			d.mustDropAttrsNow = true
-			d.seal.keepsNames = d.isSealed() && d.dropAgainAt == 0 // an expiry that is still due must happen
-			if !d.canExpire || d.seal.keepsNames {
+			d.keepsNames = d.hasDroppedDirAttrs() && d.dropAgainAt == 0 // an expiry that is still due must happen
+			if !d.canExpire || d.keepsNames {
 				d.dropAt += NameValidity
 			}
 		}
@@ -123,7 +123,7 @@ func (d *Driver) dropAfterLeaseLoss() {
 	kernel := d.kernel
 	urgent := d.mustDropAttrsNow
 	d.mustDropAttrsNow = false
-	keepsNames := d.seal.keepsNames
+	keepsNames := d.keepsNames
 	d.mu.Unlock()
 	if kernel != nil && urgent {
 		d.forgetAttrs(kernel, !keepsNames && d.mayExpire())
@@ -178,8 +178,8 @@ func (d *Driver) expireNames(k Kernel) {
 }
 
 // revokeBeforeLeaseEnd runs shortly before a lease ends without a renewal. It expires all names, as the guard does,
-// unless the directories are sealed. It also drops attributes, because programs can stat open files and working
-// directories without a look-up. Later replies are not cached beyond the lease (Validity).
+// unless they are out of reach (driver_kept.go). It also drops attributes, because programs can stat open files and
+// working directories without a look-up. Later replies are not cached beyond the lease (Validity).
 func (d *Driver) revokeBeforeLeaseEnd(senders *sync.WaitGroup) {
 	d.mu.Lock()
 	kernel := d.kernel
@@ -189,7 +189,7 @@ func (d *Driver) revokeBeforeLeaseEnd(senders *sync.WaitGroup) {
 	if due {
 		d.revokedLeaseEnd = d.leaseEnd
 	}
-	sealed := d.isSealed()
+	namesOutOfReach := d.hasDroppedDirAttrs()
 	renewedLate := d.renewedLate
 	d.renewedLate = false
 	d.mu.Unlock()
@@ -201,7 +201,7 @@ func (d *Driver) revokeBeforeLeaseEnd(senders *sync.WaitGroup) {
 		return
 	}
 
-	if !sealed && d.mayExpire() {
+	if !namesOutOfReach && d.mayExpire() {
 		d.expireNames(kernel)
 	}
 
@@ -346,7 +346,7 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	d.mu.Lock()
 	kernel := d.kernel
 	drop := d.mustDropCaches && (d.kernel == nil || d.opts.Now() >= d.dropAt)
-	keepsNames := d.seal.keepsNames
+	keepsNames := d.keepsNames
 	d.mu.Unlock()
 	if !drop {
 		return false
@@ -366,7 +366,7 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	}
 
 	d.mu.Lock()
-	d.mustDropCaches = keepsNames && !d.seal.keepsNames // a name may have changed meanwhile
+	d.mustDropCaches = keepsNames && !d.keepsNames // a name may have changed meanwhile
 	d.servedStale = false
 	d.dueNotifies = nil
 	// If long validities were ever given, drop again later. A frozen daemon may still send an old reply, and its
@@ -377,7 +377,7 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	d.core.KeepPages(kept)
 	d.core.CachesDropped()
 	d.expireIfNamesOutdated()
-	if d.seal.keepsNames && d.guard != nil { // the kernel has no attributes left
+	if d.keepsNames && d.guard != nil { // the kernel has no attributes left
 		d.guard.Watch(0)
 	}
 	dropsAgain := d.mustDropCaches
@@ -401,7 +401,7 @@ func (d *Driver) repeatCacheDrop() {
 	if due {
 		d.dropAgainAt = 0
 	}
-	keepsNames := d.seal.keepsNames
+	keepsNames := d.keepsNames
 	d.mu.Unlock()
 	if due && kernel != nil {
 		d.forgetAttrs(kernel, !keepsNames && d.mayExpire())

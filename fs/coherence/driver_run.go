@@ -53,7 +53,7 @@ func (d *Driver) Run(ctx context.Context) error {
 		case <-tick.C:
 			d.checkLease()
 			d.checkGuard()
-			d.sealIfOverdue(&senders)
+			d.dropDirAttrsIfOverdue(&senders)
 			d.revokeBeforeLeaseEnd(&senders)
 			d.repeatCacheDrop()
 			d.shortenNames(ctx, &senders)
@@ -107,7 +107,7 @@ func (d *Driver) hasNoWork() bool {
 	if d.mustDropCaches || d.dropAgainAt > 0 || len(d.core.notifies) > 0 {
 		return false
 	}
-	return (d.leaseHeld && d.leaseEnd-d.opts.Now() > SealMargin+2*pollInterval) || (!d.leaseHeld && d.kernel == nil)
+	return (d.leaseHeld && d.leaseEnd-d.opts.Now() > DirDropMargin+2*pollInterval) || (!d.leaseHeld && d.kernel == nil)
 }
 
 // startSender runs fn on a new goroutine that occupies a slot. Run waits for it.

@@ -103,7 +103,7 @@ func (p *peer) validity(obj coherence.CachedObject, cache bool) (until time.Dura
 		return 0, true
 	}
 
-	if obj.IsAttr() && obj.Ino() < firstIno && p.kept.sealBegunFor == p.leaseEnd {
+	if obj.IsAttr() && obj.Ino() < firstIno && p.kept.dirDropBegunFor == p.leaseEnd {
 		return 0, true
 	}
 

@@ -21,11 +21,11 @@ var longLivedFileWeights = []int{2, 6, 0, 1, 0, 0, 0, 2, 0, 1, 10, 40}
 
 // keptCache is the part of a peer that keeps pages and names beyond a lease.
 type keptCache struct {
-	pins         map[meta.Ino]int // opens, from their request until their RELEASE
-	dropping     map[meta.Ino]int // unfinished drops of outdated pages
-	sealBegunFor time.Duration    // the end of a lease
-	sealedFor    time.Duration
-	keepsNames   bool
+	pins            map[meta.Ino]int // opens, from their request until their RELEASE
+	dropping        map[meta.Ino]int // unfinished drops of outdated pages
+	dirDropBegunFor time.Duration    // the end of a lease
+	dirDropDoneFor  time.Duration
+	keepsNames      bool
 }
 
 // openFile sends OPEN, and drops the page unless the reply keeps it. The program must call release at the end.
@@ -98,21 +98,21 @@ func (p *peer) dropOutdatedPages() {
 	}
 }
 
-// sealIfOverdue drops the attributes of the directories when the lease is about to end, and then postpones the guard.
-func (p *peer) sealIfOverdue() {
+// dropDirAttrsIfOverdue drops the attributes of the directories before the lease ends, and then postpones the guard.
+func (p *peer) dropDirAttrsIfOverdue() {
 	end := p.leaseEnd
-	if !p.sim.opts.ClosedFiles || p.sim.opts.OldKernel || !p.hasLease || p.clock() < end-coherence.SealMargin ||
-		p.kept.sealBegunFor == end {
+	if !p.sim.opts.ClosedFiles || p.sim.opts.OldKernel || !p.hasLease || p.clock() < end-coherence.DirDropMargin ||
+		p.kept.dirDropBegunFor == end {
 		return
 	}
 
-	p.kept.sealBegunFor = end
+	p.kept.dirDropBegunFor = end
 	p.sim.start(func() {
 		for _, dir := range directories {
 			p.deliverNotify(coherence.Notify{Kind: coherence.InvalAttr, Ino: dir})
 		}
 		if p.leaseEnd == end {
-			p.kept.sealedFor = end
+			p.kept.dirDropDoneFor = end
 			p.guardedLeaseEnd = p.guardDeadline()
 		}
 	})
@@ -120,8 +120,8 @@ func (p *peer) sealIfOverdue() {
 
 // guardDeadline returns the end of the lease as the guard must know it.
 func (p *peer) guardDeadline() time.Duration {
-	if p.kept.sealedFor == p.leaseEnd {
-		return p.leaseEnd + coherence.SealedGuardDelay
+	if p.kept.dirDropDoneFor == p.leaseEnd {
+		return p.leaseEnd + coherence.GuardDelay
 	}
 	return p.leaseEnd
 }

@@ -323,7 +323,7 @@ func (p *peer) checkLease() {
 // loseLease stops the answers. Replies in flight must land before the caches are dropped, or they would survive that.
 func (p *peer) loseLease() {
 	if p.hasLease {
-		p.kept.keepsNames = p.kept.sealedFor == p.leaseEnd
+		p.kept.keepsNames = p.kept.dirDropDoneFor == p.leaseEnd
 	}
 	p.hasLease = false
 	p.leaseEnd = 0
@@ -362,7 +362,7 @@ func (p *peer) run() {
 				p.mount.Tick(now)
 			}
 			p.mount.Sweep(now)
-			p.sealIfOverdue()
+			p.dropDirAttrsIfOverdue()
 			p.dropCaches()
 			p.dropOutdatedPages()
 			p.watchUse()
@@ -476,7 +476,7 @@ func (p *peer) dropCaches() {
 	}
 
 	if p.kept.keepsNames {
-		p.sim.sealedLeases++
+		p.sim.leasesWithoutExpiry++
 		p.guardedLeaseEnd = 0
 	} else if !p.sim.opts.OldKernel {
 		p.kernel.epoch++

@@ -127,19 +127,19 @@ type Options struct {
 
 // Report is the result of a run.
 type Report struct {
-	Faults          []string // broken promises; empty if there are none
-	Hash            uint64   // of the history
-	Calls           int
-	VersionsChecked int           // number of checked versions
-	CachedListParts int           // parts of listings that came from a kernel's cache
-	LongNames       int           // long names given
-	KeptPages       int           // opens that have kept a page of an earlier lease
-	SealedLeases    int           // leases lost without an expiry
-	Commits         int           // length of the log
-	LostLeases      int           // leases lost
-	IdlePeriods     int           // leases given up
-	Terms           uint64        // leaders elected
-	LongestCall     time.Duration // the longest call
+	Faults              []string // broken promises; empty if there are none
+	Hash                uint64   // of the history
+	Calls               int
+	VersionsChecked     int           // number of checked versions
+	CachedListParts     int           // parts of listings that came from a kernel's cache
+	LongNames           int           // long names given
+	KeptPages           int           // opens that have kept a page of an earlier lease
+	LeasesWithoutExpiry int           // leases lost without an expiry
+	Commits             int           // length of the log
+	LostLeases          int           // leases lost
+	IdlePeriods         int           // leases given up
+	Terms               uint64        // leaders elected
+	LongestCall         time.Duration // the longest call
 }
 
 const (
@@ -163,18 +163,18 @@ type sim struct {
 	lag                time.Duration // longest time for a request, reply or notify
 	commitDelayMax     time.Duration
 
-	clients          []*client
-	callWeights      []int // frequencies of the calls
-	callsPerEviction int   // average number of calls between evictions of an inode
-	stopping         bool
-	runningCalls     int // number of current calls
-	calls            int
-	cachedListParts  int
-	longNames        int
-	keptPages        int
-	sealedLeases     int
-	lastWriteNumber  uint64
-	longestCall      time.Duration
+	clients             []*client
+	callWeights         []int // frequencies of the calls
+	callsPerEviction    int   // average number of calls between evictions of an inode
+	stopping            bool
+	runningCalls        int // number of current calls
+	calls               int
+	cachedListParts     int
+	longNames           int
+	keptPages           int
+	leasesWithoutExpiry int
+	lastWriteNumber     uint64
+	longestCall         time.Duration
 }
 
 func (s *sim) peerByID(id cluster.PeerID) *peer { return s.peers[int(id[0])-1] }
@@ -270,17 +270,17 @@ func Run(opts Options) Report {
 	s.end()
 
 	r := Report{
-		Faults:          s.checker.faults,
-		Hash:            s.hash,
-		Calls:           s.calls,
-		VersionsChecked: s.checker.versionsChecked,
-		Commits:         len(s.history.log),
-		Terms:           s.term,
-		LongestCall:     s.longestCall,
-		CachedListParts: s.cachedListParts,
-		LongNames:       s.longNames,
-		KeptPages:       s.keptPages,
-		SealedLeases:    s.sealedLeases,
+		Faults:              s.checker.faults,
+		Hash:                s.hash,
+		Calls:               s.calls,
+		VersionsChecked:     s.checker.versionsChecked,
+		Commits:             len(s.history.log),
+		Terms:               s.term,
+		LongestCall:         s.longestCall,
+		CachedListParts:     s.cachedListParts,
+		LongNames:           s.longNames,
+		KeptPages:           s.keptPages,
+		LeasesWithoutExpiry: s.leasesWithoutExpiry,
 	}
 	for _, p := range s.peers {
 		r.LostLeases += p.lostLeases

@@ -62,7 +62,7 @@ func TestSim(t *testing.T) {
 			cachedParts := 0
 			longNames := 0
 			keptPages := 0
-			sealedLeases := 0
+			withoutExpiry := 0
 			failures := 0
 
 			for i := range n {
@@ -79,7 +79,7 @@ func TestSim(t *testing.T) {
 				cachedParts += r.CachedListParts
 				longNames += r.LongNames
 				keptPages += r.KeptPages
-				sealedLeases += r.SealedLeases
+				withoutExpiry += r.LeasesWithoutExpiry
 
 				if len(r.Faults) > 0 {
 					t.Errorf("seed %d: %v\n\tgo test ./fs/coherence/sim -run Sim$/%s$ -sim.seed=%d -sim.runs=1 -v",
@@ -102,8 +102,8 @@ func TestSim(t *testing.T) {
 			if kind.opts.OldFiles && longNames == 0 {
 				t.Error("no name was long")
 			}
-			if kind.opts.ClosedFiles && n >= 30 && (keptPages == 0 || (sealedLeases == 0 && !kind.opts.OldKernel)) {
-				t.Errorf("%d opens kept a page, and %d leases were lost without an expiry", keptPages, sealedLeases)
+			if kind.opts.ClosedFiles && n >= 30 && (keptPages == 0 || (withoutExpiry == 0 && !kind.opts.OldKernel)) {
+				t.Errorf("%d opens kept a page, and %d leases were lost without an expiry", keptPages, withoutExpiry)
 			}
 			t.Logf("%d histories: %d calls, %d versions judged, %d leases lost", n, calls, versionsChecked, lostLeases)
 		})
