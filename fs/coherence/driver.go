@@ -122,6 +122,7 @@ type Driver struct {
 	oldPageSets      []*inodesWithStalePages
 	idle             idleState
 	dirDrop          dirAttrDrop
+	nameWaitTicks    int                     // no lease counts for this many ticks of Run; see shortNameTicks
 	keepsNames       bool                    // the last lease ended with all names out of reach, and none has to expire
 	awaitingServe    bool                    // Options.Early is set, and Serve has not been called yet
 	newestLeaseEnd   time.Duration           // end of the newest granted lease, even if it is still ignored; 0 none

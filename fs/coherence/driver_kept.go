@@ -28,6 +28,10 @@ const (
 	// GuardDelay postpones the guard after that drop. It must still act if the daemon freezes before it has dropped
 	// the attributes of the files with long names, and do so within GuardedValidity.
 	GuardDelay = GuardedValidity / 2
+	// shortNameTicks is the number of ticks in which the short names of a lost lease time out. Unlike the clock, ticks
+	// leave out a freeze, which delays replies, and a suspension, which stops the kernel's timers. The first tick after
+	// such a pause comes at once.
+	shortNameTicks = int((DeliverySlack+NameValidity)/pollInterval) + 1
 )
 
 // PageKeepingKernel is a Kernel that uses the pages of a closed file only after an open has allowed that.
@@ -76,7 +80,7 @@ func (d *Driver) dropDirAttrsIfOverdue(senders *sync.WaitGroup) {
 	kernel := d.kernel
 	keeper, ok := kernel.(PageKeepingKernel)
 	end := d.leaseEnd
-	isOverdue := d.leaseHeld && d.opts.Now() >= max(end-DirDropMargin, d.dirDrop.renewedAt+overdueAfter)
+	isOverdue := d.leaseHeld && d.opts.Now() >= d.dirDropTime()
 	if !ok || !d.canExpire || !isOverdue || d.dirDrop.begunFor == end || d.dirDrop.isRunning {
 		return
 	}
@@ -94,6 +98,11 @@ func (d *Driver) dropDirAttrsIfOverdue(senders *sync.WaitGroup) {
 			d.updateGuard()
 		}
 	})
+}
+
+// dirDropTime returns when the attributes of directories are dropped, unless the lease is renewed. The caller holds mu.
+func (d *Driver) dirDropTime() time.Duration {
+	return max(d.leaseEnd-DirDropMargin, d.dirDrop.renewedAt+overdueAfter)
 }
 
 // hasDroppedDirAttrs reports whether the mount has a lease, and the kernel caches no attributes of directories until

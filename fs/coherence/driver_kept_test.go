@@ -214,6 +214,53 @@ func TestNextLeaseWaitsForKeptShortNames(t *testing.T) {
 	})
 }
 
+// A memory map shows its pages without any request, and the leader waits only briefly after the end of a lease.
+func TestPagesOfOpenFilesDoNotWaitForKeptNames(t *testing.T) {
+	runWithKeptPages(t, func(fx *keptFixture) {
+		time.Sleep(time.Second + DeliverySlack + pollInterval)
+		fx.wantNotified(map[string]bool{dropOf(usedFile): true, "expire": false})
+	})
+}
+
+// A reply may leave only after the freeze, and the validity of its name begins then.
+func TestFreezeDoesNotShortenTheWaitForKeptNames(t *testing.T) {
+	runWithKeptPages(t, func(fx *keptFixture) {
+		time.Sleep(time.Second + pollInterval/2)
+		fx.stoppedFor.Add(int64(2 * time.Second))
+
+		time.Sleep(NameValidity)
+		fx.grantLease(time.Minute)
+		if _, ok := fx.LeaseUntil(); ok {
+			t.Error("the lease counts while names of the last one may be valid")
+		}
+
+		time.Sleep(NameValidity)
+		fx.grantLease(time.Minute)
+		if _, ok := fx.LeaseUntil(); !ok {
+			t.Error("the lease does not count after the names have timed out")
+		}
+	})
+}
+
+// The notify of a prepared change is not repeated when the change is applied.
+func TestPagesReadWithoutALeaseAreNotKept(t *testing.T) {
+	runWithKeptPages(t, func(fx *keptFixture) {
+		fx.mu.Lock()
+		fx.opts.WhenCutOff = Read
+		fx.mu.Unlock()
+		write := meta.Change{Index: 5, Session: ownSession + 1, Data: []meta.DataChange{{Ino: keptFile}}}
+		fx.Prepared(1, write)
+		time.Sleep(time.Minute)
+		fx.requireAnswer(fx.startRead(Bytes(keptFile), 0))
+		fx.fakeKernel.takeNotifies()
+
+		fx.apply(write)
+		fx.getNextLease()
+
+		fx.wantNotified(map[string]bool{dropOf(keptFile): true})
+	})
+}
+
 func TestChangeOfAKeptLongNameExpiresAllNames(t *testing.T) {
 	for name, child := range map[string]meta.Ino{"long": keptFile, "short": usedFile} {
 		t.Run(name, func(t *testing.T) {

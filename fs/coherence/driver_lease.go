@@ -52,6 +52,8 @@ func (d *Driver) setLeaseLocked(until time.Duration) {
 	d.newestLeaseEnd = until
 	switch {
 	case until > 0 && d.awaitingServe:
+	case until > 0 && d.nameWaitTicks > 0:
+		// a later renewal sets the lease
 	case until > 0 && (d.idle.phase == phaseIdle || d.idle.phase == phaseWakeRequested):
 		// a late grant of the lease before the idle period
 	case until > 0 && d.servedStale && !d.mustDropCaches:
@@ -89,7 +91,7 @@ func (d *Driver) setLeaseLocked(until time.Duration) {
 }
 
 // loseLease stops all answers, and schedules the drop of the kernel's caches. The drop is delayed by DeliverySlack, so
-// that replies on their way arrive before it. Without an expiry it is also delayed until the names have timed out.
+// that replies on their way arrive before it. If names cannot be expired, it also waits until they time out.
 func (d *Driver) loseLease() {
 	if d.idle.phase >= phaseIdle {
 		d.endIdle(phaseAwake)
@@ -103,7 +105,10 @@ func (d *Driver) loseLease() {
 			d.dropAt += DeliverySlack
 			d.mustDropAttrsNow = true
 			d.keepsNames = d.hasDroppedDirAttrs() && d.dropAgainAt == 0 // an expiry that is still due must happen
-			if !d.canExpire || d.keepsNames {
+			if d.keepsNames {
+				d.nameWaitTicks = shortNameTicks
+			}
+			if !d.canExpire {
 				d.dropAt += NameValidity
 			}
 		}
@@ -324,6 +329,7 @@ func (d *Driver) checkLease() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.opts.Now()
+	d.nameWaitTicks = max(0, d.nameWaitTicks-1)
 	if d.leaseHeld && now >= d.leaseEnd {
 		d.loseLease()
 	}
@@ -367,8 +373,14 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 
 	d.mu.Lock()
 	d.mustDropCaches = keepsNames && !d.keepsNames // a name may have changed meanwhile
-	d.servedStale = false
 	d.dueNotifies = nil
+
+	// A read without a lease may have fetched old bytes after the notify of a prepared change.
+	if d.servedStale {
+		d.core.DistrustPages()
+	}
+	d.servedStale = false
+
 	// If long validities were ever given, drop again later. A frozen daemon may still send an old reply, and its
 	// validity begins only when it arrives.
 	if d.validUntil > 0 {

@@ -107,7 +107,12 @@ func (d *Driver) hasNoWork() bool {
 	if d.mustDropCaches || d.dropAgainAt > 0 || len(d.core.notifies) > 0 {
 		return false
 	}
-	return (d.leaseHeld && d.leaseEnd-d.opts.Now() > DirDropMargin+2*pollInterval) || (!d.leaseHeld && d.kernel == nil)
+	if !d.leaseHeld {
+		return d.kernel == nil
+	}
+
+	now := d.opts.Now()
+	return d.leaseEnd-now > GuardMargin+4*pollInterval && d.dirDropTime()-now > 2*pollInterval
 }
 
 // startSender runs fn on a new goroutine that occupies a slot. Run waits for it.

@@ -71,8 +71,7 @@ func (p *peer) wake() {
 // returns the call that goes on.
 func (c *client) keepOpen(call *systemCall, ino meta.Ino) *systemCall {
 	n := c.kernel.inodes[ino]
-	mayBeStale := c.opts.ClosedFiles && c.opts.Guard && c.opts.InjectFaults // the exception for frozen daemons
-	if !c.opts.IdleMounts || n == nil || mayBeStale || !c.chance(20) {
+	if !c.opts.IdleMounts || n == nil || !c.chance(20) {
 		return call
 	}
 
@@ -81,7 +80,17 @@ func (c *client) keepOpen(call *systemCall, ino meta.Ino) *systemCall {
 	c.end(call, nil)
 	c.sleep(pauseWithin)
 	c.awaitTurn()
+	c.awaitRunningDaemon()
 	return c.begin("%s", call.format)
+}
+
+// awaitRunningDaemon avoids the documented exception: under a guard, an open file may be stale while its daemon is
+// frozen. After the freeze, the daemon needs a moment to drop the attributes.
+func (c *client) awaitRunningDaemon() {
+	p := c.kernel.peer
+	for c.opts.Guard && c.opts.InjectFaults && (p.inbox.frozen || c.now < p.thawedAt+2*coherence.DeliverySlack) {
+		c.sleep(coherence.DeliverySlack)
+	}
 }
 
 // usesFile reports whether a program reads or writes a file, or lists a directory.

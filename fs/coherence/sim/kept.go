@@ -25,6 +25,7 @@ type keptCache struct {
 	dropping        map[meta.Ino]int // unfinished drops of outdated pages
 	dirDropBegunFor time.Duration    // the end of a lease
 	dirDropDoneFor  time.Duration
+	shortNamesEnd   time.Duration // no lease counts before
 	keepsNames      bool
 }
 

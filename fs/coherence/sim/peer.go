@@ -55,6 +55,7 @@ type peer struct {
 	tail            pendingAppends
 	idle            idleTracker
 	kept            keptCache
+	thawedAt        time.Duration // end of the last freeze
 	// movedUntil is the time until which an inode counts as just renamed by others; the entry 0 is for any inode.
 	movedUntil      map[meta.Ino]time.Duration
 	unsettledMoves  map[meta.Ino]int            // by inode
@@ -129,6 +130,7 @@ func (p *peer) unfreeze() {
 	}
 	p.sim.tracef("peer %d goes on", p.number)
 	p.inbox.frozen = false
+	p.thawedAt = p.sim.now
 	p.sim.wakeAll(&p.thaw)
 	held := p.inbox.held
 	p.inbox.held = nil
@@ -298,7 +300,7 @@ func (p *peer) checkLease() {
 	}
 	switch p.holder.State(p.clock()) {
 	case lease.Held:
-		if !p.mustDropCaches {
+		if !p.mustDropCaches && p.clock() >= p.kept.shortNamesEnd {
 			p.hasLease = true
 			p.leaseEnd = p.holder.Until()
 			p.guardedLeaseEnd = p.guardDeadline()
@@ -324,13 +326,16 @@ func (p *peer) checkLease() {
 func (p *peer) loseLease() {
 	if p.hasLease {
 		p.kept.keepsNames = p.kept.dirDropDoneFor == p.leaseEnd
+		if p.kept.keepsNames {
+			p.kept.shortNamesEnd = p.clock() + coherence.DeliverySlack + coherence.NameValidity
+		}
 	}
 	p.hasLease = false
 	p.leaseEnd = 0
 	p.mustDropCaches = true
 	p.endedLeases++
 	p.dropAt = p.clock() + coherence.DeliverySlack
-	if p.sim.opts.OldKernel || p.kept.keepsNames {
+	if p.sim.opts.OldKernel {
 		p.dropAt += coherence.NameValidity
 	}
 	if p.sim.opts.Break == DropAtOnce {
