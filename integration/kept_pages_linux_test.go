@@ -59,12 +59,21 @@ func (d *dataset) cache(p *harness.Peer) {
 	waitUntil(d.t, "the files are cached", func() bool { return d.read(p) == 0 })
 }
 
-// wantFetched checks all files, of which only some may come from the daemon.
-func (d *dataset) wantFetched(p *harness.Peer, files uint64) {
+// wantFetched runs an outage, and checks all files, of which only some may come from the daemon. An overloaded daemon
+// may be slower than its guard, whose expiry frees all pages. So the count has several tries, but the contents must be
+// right in each.
+func (d *dataset) wantFetched(files uint64, outage func() (reader *harness.Peer)) {
 	d.t.Helper()
-	if got := d.read(p); got != files*datasetFileBytes {
-		d.t.Errorf("%d bytes were fetched again, want %d", got, files*datasetFileBytes)
+	const tries = 10
+	want := files * datasetFileBytes
+	for range tries {
+		fetched := d.read(outage())
+		if fetched == want {
+			return
+		}
+		d.t.Logf("%d bytes were fetched again", fetched)
 	}
+	d.t.Errorf("no try has fetched %d bytes", want)
 }
 
 func TestIdleMountKeepsPagesOfUnchangedFiles(t *testing.T) {
@@ -72,16 +81,21 @@ func TestIdleMountKeepsPagesOfUnchangedFiles(t *testing.T) {
 	c := startResting(t, 2, harness.Options{})
 	writer, reader := c.Peer(1), c.AddWithFlags("--no-store")
 	data := newDataset(t, writer)
-	data.cache(reader)
 
-	awaitRest(t, c, reader)
-	data.wantFetched(reader, 0)
+	data.wantFetched(0, func() *harness.Peer {
+		data.cache(reader)
+		awaitRest(t, c, reader)
+		return reader
+	})
 
-	awaitRest(t, c, reader)
-	waitUntil(t, "it gets the log in batches", func() bool { return leaderViewOf(t, c, reader).Batched })
-	data.overwrite(writer, 0)
-	data.overwrite(writer, 7)
-	data.wantFetched(reader, 2)
+	data.wantFetched(2, func() *harness.Peer {
+		data.cache(reader)
+		awaitRest(t, c, reader)
+		waitUntil(t, "it gets the log in batches", func() bool { return leaderViewOf(t, c, reader).Batched })
+		data.overwrite(writer, 0)
+		data.overwrite(writer, 7)
+		return reader
+	})
 }
 
 // loseLease calls cause, and returns when the kernel of p has dropped its caches.
@@ -91,20 +105,6 @@ func loseLease(t *testing.T, p *harness.Peer, cause func()) {
 	drops := p.CountInLog(dropped)
 	cause()
 	waitUntil(t, "the lease is lost", func() bool { return p.CountInLog(dropped) > drops })
-}
-
-// wantOneFileFetched runs an outage in which one file changes. An overloaded daemon may be slower than its guard, whose
-// expiry frees all pages. So the count has three tries, but the contents must be right in each.
-func (d *dataset) wantOneFileFetched(outage func() (reader *harness.Peer)) {
-	d.t.Helper()
-	var fetched uint64
-	for range 3 {
-		if fetched = d.read(outage()); fetched == datasetFileBytes {
-			return
-		}
-		d.t.Logf("%d bytes were fetched again", fetched)
-	}
-	d.t.Errorf("%d bytes were fetched again, want %d", fetched, datasetFileBytes)
 }
 
 func forEachNameValidity(t *testing.T, run func(t *testing.T, env []string)) {
@@ -120,7 +120,7 @@ func TestLeaderCrashKeepsPagesOfClosedFiles(t *testing.T) {
 		data := newDataset(t, c.Peer(1))
 		var killed *harness.Peer
 
-		data.wantOneFileFetched(func() *harness.Peer {
+		data.wantFetched(1, func() *harness.Peer {
 			if killed != nil {
 				killed.Restart()
 			}
@@ -150,7 +150,7 @@ func TestDisconnectedMountKeepsPagesOfUnchangedFiles(t *testing.T) {
 		c, server, laptop := startWithLaptop(t, env)
 		data := newDataset(t, server)
 
-		data.wantOneFileFetched(func() *harness.Peer {
+		data.wantFetched(1, func() *harness.Peer {
 			data.cache(laptop)
 			loseLease(t, laptop, func() { c.Isolate(2) })
 			data.overwrite(server, 3)
