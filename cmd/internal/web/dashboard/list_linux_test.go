@@ -13,7 +13,7 @@ func TestFIFOIsNotOpenedAsFolder(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, address := range []string{"/list/pipe", "/search/pipe?find=a", "/entry/pipe/a"} {
-		if _, text := p.request(http.MethodGet, address, ""); !strings.Contains(text, "not a directory") {
+		if _, text := p.request(http.MethodGet, address, ""); !strings.Contains(text, "not a folder") {
 			t.Errorf("%s: %s", address, text)
 		}
 	}

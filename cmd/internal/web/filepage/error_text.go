@@ -37,7 +37,7 @@ var errnoTexts = []struct {
 	{syscall.ENOENT, "the file or folder does not exist"},
 	{syscall.ENOTEMPTY, "the folder is not empty"},
 	{syscall.EEXIST, "a file or folder with this name already exists"},
-	{syscall.ENOTDIR, "this is a file, not a folder"},
+	{syscall.ENOTDIR, "this is not a folder"},
 	{syscall.EISDIR, "this is a folder, not a file"},
 	{syscall.ENAMETOOLONG, "the name is too long"},
 	{syscall.ELOOP, "a symbolic link cannot be followed"},
