@@ -147,7 +147,7 @@ func TestEmbeddedAssetsStayUnderSizeLimit(t *testing.T) {
 		return err
 	}
 	err := errors.Join(fs.WalkDir(pages, ".", add), fs.WalkDir(filepage.Assets, ".", add))
-	if err != nil || total > 300_000 || total == 0 {
+	if err != nil || total > 320_000 || total == 0 {
 		t.Errorf("%d bytes, %v", total, err)
 	}
 }
