@@ -40,7 +40,7 @@ func TestDashboardRetiresPeers(t *testing.T) {
 	empty := func(name string) {
 		b.Eval("location.hash = '#/machines/"+name+"'", nil)
 		b.Wait("the details of "+name, showsTextJS("peer info "+name)+" && "+showsTextJS("only there"))
-		b.Wait("that a peer in use cannot be removed", "!"+labelledButtonJS("Remove for good"))
+		b.Wait("that a peer in use cannot be removed", "!"+labelledButtonJS("Remove permanently"))
 		release := b.HoldAnswers("*/run")
 		b.Click(labelledButtonJS("Empty it"), 1)
 		b.AwaitHeld(1)
@@ -48,7 +48,7 @@ func TestDashboardRetiresPeers(t *testing.T) {
 	}
 	remove := func(n, left int) {
 		c.Peer(n).MarkRemoved()
-		b.Click(labelledButtonJS("Remove for good"), 1)
+		b.Click(labelledButtonJS("Remove permanently"), 1)
 		b.Wait("the removal", fmt.Sprintf("location.hash === '#/machines' && "+
 			"document.querySelectorAll('.peer-name').length === %d", left))
 	}
@@ -68,7 +68,7 @@ func TestDashboardRetiresPeers(t *testing.T) {
 
 	empty("peer-2")
 	b.Wait("why a drain cannot end", retirementJS("the other peers are too few"))
-	b.Wait("that it cannot be removed", "!"+labelledButtonJS("Remove for good"))
+	b.Wait("that it cannot be removed", "!"+labelledButtonJS("Remove permanently"))
 
 	if got, err := os.ReadFile(c.Peer(1).Path("kept")); err != nil || string(got) != content {
 		t.Errorf("read %d bytes, want the %d that were written: %v", len(got), len(content), err)
@@ -93,17 +93,44 @@ func TestDashboardShowsTasksAndBackupsOfRetiringPeer(t *testing.T) {
 	b.Wait("the drive", showsTextJS("2 peers"))
 	b.Eval("location.hash = '#/machines/peer-2'", nil)
 	b.Wait("the task", showsTextJS("peer-2 still runs tasks that cannot restart elsewhere: "+task.id))
-	b.Wait("that it cannot be removed", "!"+labelledButtonJS("Remove for good"))
+	b.Wait("that it cannot be removed", "!"+labelledButtonJS("Remove permanently"))
 
 	task.finish(t)
 	b.Wait("the end of the drain", retirementJS("peer-2 is empty"))
 	b.Eval("window.confirm = text => { window.asked = text; return false }", nil)
-	b.Click(labelledButtonJS("Remove for good"), 1)
+	b.Click(labelledButtonJS("Remove permanently"), 1)
 	b.Wait("the warnings", fmt.Sprintf("window.asked?.includes('output of its tasks') && asked.includes(%q)",
 		"Its backup "+backup.ID+" stops"))
 	for _, e := range b.Errors() {
 		t.Error(e)
 	}
+}
+
+func TestDashboardNamesLastReplicaOfOfflinePeer(t *testing.T) {
+	harness.NeedFUSE(t)
+	harness.Parallel(t)
+	b := browser.Open(t)
+	c := harness.Start(t, 3, harness.Options{Copies: 1})
+	p, offline := c.Peer(1), c.Peer(3)
+	waitUntil(t, "data that only peer-3 has", func() bool {
+		must(t, os.WriteFile(offline.Path(rand.Text()), seededBytes(1, 1<<20), 0o644))
+		var info admin.PeerInfo
+		return p.CtlJSON(&info, "peer", "info", offline.Name()) == 0 && info.OnlyBytes > 0
+	})
+	offline.Terminate()
+
+	b.Navigate(openPage(t, "dashboard", "--data", p.Data)())
+	b.Wait("the drive", showsTextJS("peer-3"))
+	b.Eval("window.confirm = text => !(window.asked = text); location.hash = '#/machines/peer-3'", nil)
+	b.Click(labelledButtonJS("Remove permanently"), 1)
+	b.Wait("the question", "window.asked")
+
+	asked := ""
+	b.Eval("asked", &asked)
+	if !strings.Contains(asked, "holds the last replica of") || strings.Contains(asked, "re-replicated") {
+		t.Errorf("the page asks %q, want a warning about the last replica", asked)
+	}
+	offline.Restart()
 }
 
 // The dashboard, the browser and the machine that joins each have a network namespace.
@@ -159,6 +186,8 @@ func TestDashboardOverTLSInvitesAnotherMachine(t *testing.T) {
 
 	joined := c.AddWith(strings.Fields(command)[2])
 	b.Wait("the new peer", "document.querySelectorAll('.peer-name .dot.alive').length === 3")
+	b.Wait("that the spent token is gone", showsTextJS("The last command was used")+
+		" && !document.querySelector('[data-key=join] .line')")
 	if got, err := os.ReadFile(joined.Path("greeting")); err != nil || string(got) != "welcome" {
 		t.Errorf("the new peer reads %q, %v; want welcome", got, err)
 	}

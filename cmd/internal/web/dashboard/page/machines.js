@@ -6,7 +6,8 @@ import { byName, machine, stateText } from './home.js'
 
 let chosen = ''
 let about // the answer of peer info for the chosen machine
-let token
+let token // the answer of token create, while the token is valid
+let ended = false // the last token was used, was revoked or has expired
 
 const unheard = 'not known yet'
 
@@ -60,8 +61,19 @@ const invite = ['token', 'create', '--uses', '1']
 
 async function makeToken(redraw) {
   const a = await run([...invite, '--json'], { changes: true }).catch(err => ({ code: 1, err: err.message }))
-  if (a.doc && !a.code) token = a.doc.token
+  if (a.doc && !a.code) token = a.doc
   else said(shell(invite), a)
+  redraw()
+}
+
+// checkToken takes the command away once its token is no longer valid.
+async function checkToken(redraw) {
+  const asked = token
+  if (!asked) return
+  const { doc } = await run(['token', 'list', '--json'])
+  if (token !== asked || !doc?.tokens || doc.tokens.some(t => t.id === asked.id)) return
+  token = undefined
+  ended = true
   redraw()
 }
 
@@ -82,8 +94,9 @@ const joining = (peers, redraw) =>
           ' on each.'
         )
       : h('p', null, 'Install dfs there and run one command. The command works once, within 24 hours.'),
+    ended && !token && h('p', { role: 'status' }, 'The last command was used, was revoked or has expired.'),
     token && [
-      line(`dfsd join ${token} --mount ~/dfs`),
+      line(`dfsd join ${token.token} --mount ~/dfs`),
       h(
         'p',
         { class: 'small faint' },
@@ -122,7 +135,7 @@ const blockers = (files, mount = '') =>
       h(
         'p',
         { class: 'small faint' },
-        'A file in the trash counts until it expires. To delete it for good: ',
+        'A file in the trash counts until it expires. To delete it permanently: ',
         h('code', null, 'dfsctl trash empty PATH')
       )
   )
@@ -159,7 +172,7 @@ function retirement(info, self) {
 
 // lostWork says what a removal does to the tasks and backups of a peer.
 function lostWork(p, info, backups = []) {
-  const tasks = info?.spared_tasks?.map(t => t.id)
+  const tasks = info.spared_tasks?.map(t => t.id)
   return [
     tasks && `These tasks fail, because they cannot restart elsewhere: ${tasks.join(', ')}.`,
     'The output of its tasks goes with it, unless --log wrote it to the drive.',
@@ -169,8 +182,29 @@ function lostWork(p, info, backups = []) {
     .join(' ')
 }
 
+// fateOfData says what a removal does to the data of an offline peer. dfsctl refuses a removal that would lose data.
+function fateOfData(info, peers) {
+  if (!info.held_extents) return 'It holds no data.'
+  if (info.only_extents) {
+    return (
+      `It holds the last replica of ${bytes(info.only_bytes)}, so the removal will be refused. Bring it back online, ` +
+      `or discard that data in a terminal with: ${shell(['peer', 'remove', info.name, '--force-lost'])}`
+    )
+  }
+
+  const offline = peers.filter(p => p.id !== info.id && gone(p) && !p.no_store).map(p => p.name)
+  if (offline.length > 0) {
+    return `Also offline: ${offline.join(', ')}. The removal is refused if some of its data is on no online peer.`
+  }
+  if (info.copies_without < info.copies_wanted) {
+    const left = count(info.copies_without, 'replica')
+    return `The other peers have its data, but can hold only ${left} instead of ${info.copies_wanted}. Add a peer.`
+  }
+  return 'Its data is re-replicated from the other peers.'
+}
+
 // removal is the button that ends a membership. Only an empty peer is removed while it runs.
-function removal(p, info, backups) {
+function removal(p, info, { backups, peers }) {
   const work = lostWork(p, info, backups)
   const options = {
     class: 'danger',
@@ -179,14 +213,19 @@ function removal(p, info, backups) {
     }
   }
   if (gone(p)) {
-    const sure = `${p.name} ends its membership. Its copies are made from those of the others. ${work}`
-    return act('Remove for good', ['peer', 'remove', p.name], { ...options, sure })
+    const sure = `${p.name} ends its membership. ${fateOfData(info, peers)}\n\n${work}`
+    return act('Remove permanently', ['peer', 'remove', p.name], { ...options, sure })
   }
   const sure = `${p.name} ends its membership and loses its mount. ${work}`
-  return info && isEmpty(info) && act('Remove for good', ['peer', 'remove', p.name, '--yes'], { ...options, sure })
+  return isEmpty(info) && act('Remove permanently', ['peer', 'remove', p.name, '--yes'], { ...options, sure })
 }
 
-const one = (p, { self, backups }) =>
+const drainWarning = p =>
+  gone(p)
+    ? `${p.name} is offline. Data that only it holds cannot move to the other peers until it returns.`
+    : `All data moves from ${p.name} to the other peers.`
+
+const one = (p, { self, ...status }) =>
   h(
     'section',
     { class: 'card', 'data-key': 'about', id: 'chosen' },
@@ -206,8 +245,8 @@ const one = (p, { self, backups }) =>
         : act('Maintenance for 2 hours', ['peer', 'maintenance', p.name, '--for', '2h']),
       p.state === 'draining'
         ? act('Take data again', ['peer', 'undrain', p.name])
-        : act('Empty it', ['peer', 'drain', p.name], { sure: `All data moves from ${p.name} to the other peers.` }),
-      p.id !== self.id && removal(p, about?.doc, backups)
+        : act('Empty it', ['peer', 'drain', p.name], { sure: drainWarning(p) }),
+      p.id !== self.id && about?.doc && removal(p, about.doc, status)
     ),
     about?.doc ? facts(about.doc) : h('p', { class: about ? 'bad' : 'faint' }, about?.err ?? 'One moment …'),
     same('peer info ' + p.name)
@@ -219,8 +258,9 @@ export default {
   open({ rest }, redraw) {
     if (rest[0] !== chosen) about = undefined
     chosen = rest[0] ?? ''
-    if (!chosen) return
-    return repeat(
+    const stopChecks = repeat(2000, () => checkToken(redraw), () => {})
+    if (!chosen) return stopChecks
+    const stopInfo = repeat(
       3000,
       () => run(['peer', 'info', '--json', '--', chosen]),
       a => {
@@ -228,6 +268,7 @@ export default {
         redraw()
       }
     )
+    return () => [stopChecks, stopInfo].forEach(stop => stop())
   },
   show({ status: s, disks, trouble }, redraw) {
     if (!s) return !trouble && h('p', { class: 'faint' }, 'One moment …')

@@ -5,6 +5,7 @@ import { confirmed } from './busy.js'
 import { address, get, host } from './host.js'
 import { dialog, question, sign } from './parts.js'
 import { joined, last, link, parent, readable } from './paths.js'
+import { selectBox, selectionBar } from './trash-selection.js'
 
 // restore asks for a restore and reports it. If the name is taken, it returns the server's words.
 async function restore(route, path, command, then, mayBeTaken) {
@@ -17,7 +18,7 @@ async function restore(route, path, command, then, mayBeTaken) {
   } catch (err) {
     const taken = mayBeTaken && err.status === 409
     host.report(deed, { errors: [err.message], asks: taken })
-    if (!err.status) await then() // the reply was lost, and the lists show what has happened
+    await then() // the entry may be gone, or the reply was lost; the lists show what has happened
     return taken && err.message
   }
 }
@@ -44,16 +45,21 @@ const fromSnapshot = (path, v, then) =>
 const faint = text => h('p', { class: 'small faint' }, text)
 const button = (label, about, onclick) =>
   h('button', { type: 'button', class: 'small', 'aria-label': `${label} ${about}`, onclick }, label)
-const row = (key, name, about, action) =>
+const row = (key, name, about, action, box) =>
   h(
     'tr',
     { 'data-key': key },
+    box && h('td', { class: 'select' }, box),
     h('td', { class: 'long' }, name, h('div', { class: 'small faint' }, about)),
     h('td', { class: 'n' }, action)
   )
 
-// byWhom names the user and the peer of a removal, if the server shows them.
-const byWhom = by => (by?.peer ? ` by ${by.user ?? by.uid ?? 'an unknown user'} on ${by.peer}` : '')
+// byWhom names the user and the peer of a removal, if the server shows them. The server's password stands for no user.
+function byWhom(by) {
+  if (!by?.peer) return ''
+  const user = by.user ?? by.uid ?? ''
+  return `${user === '' ? '' : ' by ' + user} on ${by.peer}`
+}
 
 let everything = false // the trash also lists temporary files and older versions
 export const trashRoute = dir => `trash/${dir}${everything ? '' : '?brief'}`
@@ -78,7 +84,7 @@ function hidden(doc, then) {
 }
 
 // trash shows an answer of that route. then asks for it again.
-export function trash({ doc, err }, then, redraw) {
+export function trash({ doc, err, route }, then, redraw) {
   const one = e =>
     row(
       e.id,
@@ -88,7 +94,8 @@ export function trash({ doc, err }, then, redraw) {
         [e.versions ? 'replaced ' : 'deleted ', moment(e.removed), byWhom(e.by), ', kept until ', moment(e.expires)],
         e.versions > 1 && [', newest of ', h('a', { href: link(e.path) + '?file' }, count(e.versions, 'version'))]
       ],
-      button('Restore', e.name, () => fromTrash(e, then))
+      button('Restore', e.name, () => fromTrash(e, then)),
+      selectBox(e, redraw)
     )
   return h(
     'div',
@@ -96,10 +103,11 @@ export function trash({ doc, err }, then, redraw) {
     h('h3', null, 'Trash'),
     !doc && faint(err || '…'),
     doc?.keep === 'off' && h('p', { class: 'warn' }, 'The trash is off here. dfsctl trash keep DIR 7d turns it on.'),
-    doc?.entries.length === 0 && !doc.hidden_temporary && faint('It has nothing from this folder.'),
+    doc?.entries.length === 0 && !doc.hidden_temporary && faint('No deleted files from this folder.'),
     doc && hidden(doc, then),
+    selectionBar(route, doc?.entries ?? [], then, redraw),
     doc?.entries.length > 0 && table(null, rows('trash', doc.entries, one, redraw)),
-    doc?.more && faint(`${count(doc.total, 'entry', 'entries')} in all; folders show older ones.`)
+    doc?.more && faint(`Only the newest of ${count(doc.total, 'item')} are listed. Open a subfolder for older ones.`)
   )
 }
 
@@ -119,7 +127,7 @@ function explore(top, v, then) {
   const one = e => {
     const path = joined(dir, e.path)
     const back = () => {
-      if (e.dir && !confirmed(`Make ${e.name} what it was then? Its present files move into another folder.`)) return
+      if (e.dir && !confirmed(`Restore ${e.name} from this snapshot? Its current files move to another folder.`)) return
       close()
       fromSnapshot(path, v, then)
     }
@@ -132,7 +140,7 @@ function explore(top, v, then) {
     dir !== top && h('p', null, way('‹ Back', parent(dir ?? ''))),
     list?.entries.length ? table(null, list.entries.map(one)) : faint(wrong || (list ? 'It was empty.' : '…')),
     list?.more && way('Show more', dir, list.more),
-    faint('Restoring overwrites nothing: the present version is kept under another name.'),
+    faint('Restoring overwrites nothing: the current version is kept under another name.'),
     buttons()
   ])
   enter(top)
@@ -153,12 +161,12 @@ export function snapshots({ doc, err }, dir, then, redraw) {
 
 // versions shows an answer of the route saves.
 export function versions({ doc, err }, path, then, redraw) {
-  const one = ({ id, saved, size, snapshot, expires, by }) => {
-    const which = snapshot ? 'the version in ' + snapshot : 'the version of ' + clock(saved)
+  const one = ({ id, saved, mtime = saved, size, snapshot, expires, by }) => {
+    const which = snapshot ? 'the version in ' + snapshot : 'the version of ' + clock(mtime)
     const download = { href: address(byId('save', path, id)), download: '', 'aria-label': 'Download ' + which }
     const kept = snapshot ? ', in ' + snapshot : [', kept until ', moment(expires)]
     const about = [bytes(size), by?.peer ? ', replaced' + byWhom(by) : '', kept]
-    return row(id, clock(saved), about, [
+    return row(id, clock(mtime), about, [
       h('a', { class: 'button small', ...download }, 'Download'),
       ' ',
       button('Restore', which, () => restoreById('save', ['restore'], { path, id }, then))
