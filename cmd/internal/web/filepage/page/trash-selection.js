@@ -15,6 +15,9 @@ let running
 /** @type {(deed: object, result?: object) => void} */
 const report = (deed, result) => /** @type {any} */ (host).report(deed, result) // each server adds its own
 
+/** @param {{ ended: number, total: number }} progress */
+const progressText = ({ ended, total }) => `Restoring … ${ended.toLocaleString()} of ${total.toLocaleString()}`
+
 // restoreAll restores entries in their order, which is the newest first. So if a name was deleted twice, its last file
 // gets it. The server overwrites nothing. Entries that fail stay selected.
 /** @type {(entries: Entry[], then: () => unknown, redraw: () => void) => Promise<void>} */
@@ -30,9 +33,9 @@ async function restoreAll(entries, then, redraw) {
   let restored = 0
 
   report(deed)
+  redraw()
   for (const e of entries) {
     if (progress.stopped) break
-    redraw()
     try {
       const { notes, incomplete } = await get(`trash/${e.path}?id=${encodeURIComponent(e.id)}`, { method: 'POST' })
       const details = notes.slice(1).join(' ') // the first note only says that it was restored
@@ -45,6 +48,8 @@ async function restoreAll(entries, then, redraw) {
       if (passes(err.status)) progress.stopped = true // the others would fail in the same way
     }
     progress.ended++
+    // A redraw for each entry would rebuild the folder's whole list, and hold up the next request.
+    document.getElementById('restoring')?.replaceChildren(progressText(progress))
   }
 
   const untried = entries.length - progress.ended
@@ -86,7 +91,7 @@ export function selectionBar(route, entries, then, redraw) {
   if (running) {
     const progress = running
     return bar(
-      h('span', null, `Restoring … ${progress.ended.toLocaleString()} of ${progress.total.toLocaleString()}`),
+      h('span', { id: 'restoring' }, progressText(progress)),
       h('button', { class: 'small', 'data-key': 'stop', onclick: () => void (progress.stopped = true) }, 'Stop')
     )
   }
