@@ -30,7 +30,7 @@ func checkPackedTablesGetNoVerdict(_ *testing.T, b *browser.Browser) {
 }
 
 func checkSingleResourceOutlastsEdit(_ *testing.T, b *browser.Browser) {
-	openProblem(b, "banker?trace="+url.QueryEscape("total 150\nprocess A max 70 allocated 45\n"))
+	openProblem(b, "banker?trace="+url.QueryEscape("total 150\nprocess A max 75 allocated 45\n"))
 	changeField(b, labCellJS("process, row 2"), "Q")
 	b.Wait("a verdict", showsTextJS("the state is safe: Q"))
 

@@ -49,8 +49,8 @@ func explainWideHeading(text string, err error) error {
 }
 
 // rejectPacked returns an error if p has one resource whose numbers may be packed vectors. p was read from text, and
-// lines has the line of its total and of each operation.
-func rejectPacked(text string, lines []trace.Line, p Problem) error {
+// lines has the line of its total and of each operation. Without hasClaims, Max of a process is its request.
+func rejectPacked(text string, lines []trace.Line, p Problem, hasClaims bool) error {
 	if len(p.Total) != 1 {
 		return nil
 	}
@@ -60,7 +60,7 @@ func rejectPacked(text string, lines []trace.Line, p Problem) error {
 	}
 
 	t, _ := readTable(text) // a trace that is no table has only lines with a verb
-	if t.countsInUnits(text) || !t.looksPacked(text, p) {
+	if t.countsInUnits(text) || !t.looksPacked(text, p, hasClaims) {
 		return nil
 	}
 
@@ -84,24 +84,84 @@ func (t parsedInputTable) countsInUnits(text string) bool {
 	})
 }
 
-// looksPacked judges a problem with one resource by the names in its header, or else by the widths of its numbers.
-func (t parsedInputTable) looksPacked(text string, p Problem) bool {
+// looksPacked judges a problem with one resource by the names in its header, or else by its numbers.
+func (t parsedInputTable) looksPacked(text string, p Problem, hasClaims bool) bool {
+	if t.Header.Words != nil {
+		if named := countSymbols(t.headerNames(text)); named > 0 {
+			return named > 1
+		}
+	}
+
 	var numbers []int64
 	for _, op := range p.Ops {
 		numbers = append(numbers, op.numbers()...)
 	}
-
-	if t.Header.Words == nil { // packed vectors have one width
-		return !slices.ContainsFunc(numbers, func(n int64) bool { return digitCount(n) != digitCount(p.Total[0]) })
+	if t.contradictsVectors(text, p, hasClaims, slices.Max(numbers)) {
+		return false
 	}
-	if named := countSymbols(t.headerNames(text)); named > 0 {
-		return named > 1
+
+	// Zeros that end every number would be resources without units, which change no verdict.
+	total := p.Total[0]
+	for total%10 == 0 && !slices.ContainsFunc(numbers, func(n int64) bool { return n%10 != 0 }) {
+		total /= 10
+		for i := range numbers {
+			numbers[i] /= 10
+		}
+	}
+	if t.Header.Words == nil {
+		return haveVectorWidth(numbers, total)
 	}
 
 	// A spreadsheet turns 010 into 10 and 000 into 0, so in a table the widths may differ.
 	numbers = slices.DeleteFunc(numbers, func(n int64) bool { return n == 0 })
 	narrow := slices.DeleteFunc(slices.Clone(numbers), func(n int64) bool { return n > 9 })
 	return 2*len(narrow) <= len(numbers)
+}
+
+// haveVectorWidth reports whether all numbers have the same width, as packed vectors do. From three digits on, the
+// total may be wider, as in 1057 for 10 5 7.
+func haveVectorWidth(numbers []int64, total int64) bool {
+	width := digitCount(numbers[0])
+	if width == 1 || slices.ContainsFunc(numbers, func(n int64) bool { return digitCount(n) != width }) {
+		return false
+	}
+	return digitCount(total) == width || (width > 2 && digitCount(total) > width)
+}
+
+// contradictsVectors reports whether the processes, read as vectors, would hold more than they claim or than exists.
+// Textbooks have vectors of three or more numbers, and some have a misprint, so there half of the rows must show it.
+func (t parsedInputTable) contradictsVectors(text string, p Problem, hasClaims bool, largest int64) bool {
+	// The digits of a sum prove nothing, because they may have carried.
+	isTotalGiven := GivenAvailable(text, p) == nil
+	isMaxGiven := hasClaims && !slices.ContainsFunc(t.Lines, func(l trace.Line) bool {
+		return t.Header.Words != nil && l.Word(maxColumn) == "" && l.Word(needColumn) != ""
+	})
+
+	var rows, impossible int
+	for _, op := range p.Ops {
+		if op.Verb != "process" {
+			continue
+		}
+		rows++
+		held := op.Allocated[0]
+		if (isMaxGiven && exceedsAsVector(held, op.Max[0])) || (isTotalGiven && exceedsAsVector(held, p.Total[0])) {
+			impossible++
+		}
+	}
+	return impossible > 0 && (largest < 100 || 2*impossible >= rows)
+}
+
+// exceedsAsVector reports whether n is within limit as a number, but exceeds it in one digit, as 45 does 70.
+func exceedsAsVector(n, limit int64) bool {
+	if n > limit || digitCount(limit) > max(2, digitCount(n)) { // a longer limit may have an element above 9
+		return false
+	}
+	for ; n > 0; n, limit = n/10, limit/10 {
+		if n%10 > limit%10 {
+			return true
+		}
+	}
+	return false
 }
 
 // countSymbols returns how many resources these words name at least. Words such as "tapes" or "MB" name none.

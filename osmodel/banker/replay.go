@@ -49,7 +49,7 @@ func ReadTrace(r io.Reader) (Problem, error) {
 
 	p, parseErr := parseProblem(lines)
 	if parseErr == nil {
-		return p, rejectPacked(text, lines, p)
+		return p, rejectPacked(text, lines, p, true)
 	}
 
 	lines, err = tableLines(text)
@@ -62,7 +62,7 @@ func ReadTrace(r io.Reader) (Problem, error) {
 	if p, err = parseProblem(lines); err != nil {
 		return Problem{}, err
 	}
-	return p, rejectPacked(text, lines, p)
+	return p, rejectPacked(text, lines, p, true)
 }
 
 func parseProblem(lines []trace.Line) (p Problem, err error) {

@@ -43,7 +43,7 @@ func (t parsedInputTable) toFacts(text string, lines []trace.Line) (facts []trac
 	if err != nil {
 		return nil, err
 	}
-	if err := rejectPacked(text, lines, p); err != nil {
+	if err := rejectPacked(text, lines, p, false); err != nil {
 		return nil, err
 	}
 
