@@ -242,7 +242,7 @@ func TestDashboardViewsWorkInBrowser(t *testing.T) {
 	c.Peer(2).Kill()
 	b.Eval("location.hash = '#/'", nil)
 	b.Wait("the advice to start the peers, before that to join again",
-		"/Start the other peers.*dfsd join/.test(document.querySelector('.summary')?.textContent)")
+		"/Start those peers.*dfsd join/.test(document.querySelector('.summary')?.textContent)")
 	b.Wait("that neither snapshots nor backups are known",
 		"document.getElementById('protection').textContent.match(/Not known/g)?.length === 2")
 	saveScreenshots(b, "alone")
