@@ -202,14 +202,18 @@ func Plan(
 	keeper := roomKeeper{peers: peers}
 	planned := plannedByOwner{}
 	fits := func(t *plane.Ready) bool {
-		if !planned.hasRoomFor(t) {
+		if !planned.hasRoomFor(t) || len(UnmetClaims(*t, freeResources)) > 0 {
 			return false
 		}
 
 		need := loadOf(t.Needs())
-		// In a busy cluster most tasks find no room. Check that first, because Refuses formats a reason.
-		accepts := func(p CandidatePeer) bool { return p.fits(need, p.running) && !p.Refuses(*t) }
-		return len(UnmetClaims(*t, freeResources)) == 0 && (slices.ContainsFunc(peers, accepts) || keeper.canKeep(t))
+		for i := range peers {
+			// In a busy cluster most tasks find no room. Check that first, because Refuses formats a reason.
+			if p := &peers[i]; p.fits(need, p.running) && !p.Refuses(*t) {
+				return true
+			}
+		}
+		return keeper.canKeep(t)
 	}
 
 	queues := newFairQueues(tasks, memberTasks)
